@@ -9,7 +9,7 @@
 
 #include "server/backup/verify_command.h"
 #include "server/report/wording.h"
-#include "server/terminal/progress_bar.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/ctl/node_client.h"
-#include "server/terminal/progress_bar.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

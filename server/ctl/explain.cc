@@ -7,7 +7,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "server/ctl/node_client.h"
-#include "server/terminal/progress_bar.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -7,8 +7,7 @@
 #include <vector>
 
 #include "server/report/wording.h"
-#include "server/terminal/progress_bar.h"
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -36,7 +36,7 @@ Failure failure_of(const client::Connection& connection) {
 
 bool NodeClient::connect() {
   // Input on an idle connection means that the node has closed it.
-  if (connection_ && !connection_->wait_for_reply({})) {
+  if (connection_ && !connection_->wait_for_input({})) {
     return true;
   }
   connection_.emplace(endpoint_).append({"HELLO", "3", "SETNAME", "kindred-ctl"});
@@ -75,7 +75,7 @@ std::optional<Json> NodeClient::call_slow(const Words& words,
   }
   connection_->append(words);
   NodeClient probe(endpoint_);
-  for (uint64_t tick = 1; !connection_->wait_for_reply(kTick); ++tick) {
+  for (uint64_t tick = 1; !connection_->wait_for_input(kTick); ++tick) {
     on_waiting();
     if (tick % kTicksPerProbe == 0 && !probe.call({"HELLO"}) &&
         probe.failure().code == ExitCode::kUnreachable) {

@@ -9,7 +9,7 @@
 #include <sstream>
 #include <utility>
 
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -5,7 +5,7 @@
 
 #include "server/ctl/failure.h"
 #include "server/ctl/json.h"
-#include "server/terminal/table.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -8,7 +8,7 @@
 #include <numeric>
 
 #include "server/report/wording.h"
-#include "server/terminal/progress_bar.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

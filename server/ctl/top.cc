@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/terminal/progress_bar.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::transfer {
 

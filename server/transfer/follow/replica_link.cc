@@ -8,16 +8,6 @@
 
 namespace kindred::transfer {
 
-namespace {
-
-void send_without_reply(client::Socket& socket, const std::vector<std::string_view>& words) {
-  std::string bytes;
-  client::append_command(words, &bytes);
-  socket.send(bytes);
-}
-
-}  // namespace
-
 ReplicaLink::ReplicaLink(client::Endpoint source, StreamPosition from, std::string directory)
     : source_(std::move(source)),
       directory_(std::move(directory)),
@@ -50,8 +40,8 @@ void ReplicaLink::run() {
   constexpr std::chrono::milliseconds kLongPause(30'000);
   for (auto pause = kShortPause; !is_stopping_;) {
     client::Connection connection(source_);
-    if (handshake(connection.socket())) {
-      receive_stream(connection.socket(), *state().feed);
+    if (handshake(connection)) {
+      receive_stream(connection, *state().feed);
     }
     State down = state();
     (connection.is_denied() ? down.refusal : down.outage) = connection.error();
@@ -67,24 +57,24 @@ void ReplicaLink::run() {
   }
 }
 
-std::string ReplicaLink::request_stream(client::Socket& socket) {
+std::string ReplicaLink::request_stream(client::Connection& connection) {
   last_input_ = std::chrono::steady_clock::now();
   // No listening port is announced, so Sentinel cannot reach this replica or promote it.
-  send_without_reply(socket, {"REPLCONF", "capa", "eof", "capa", "psync2"});
-  if (std::string reply = receive_line(socket); reply != "+OK") {
+  connection.append({"REPLCONF", "capa", "eof", "capa", "psync2"});
+  if (std::string reply = receive_line(connection); reply != "+OK") {
     return reply;
   }
   // Valkey sends field TTLs only to replicas of this version. Redis rejects the option.
-  send_without_reply(socket, {"REPLCONF", "version", "9.0.0"});
-  receive_line(socket);
+  connection.append({"REPLCONF", "version", "9.0.0"});
+  receive_line(connection);
   const bool resumes = !received_.replication_id.empty();
-  send_without_reply(socket, {"PSYNC", resumes ? received_.replication_id : "?",
-                              resumes ? std::to_string(received_.offset + 1) : "-1"});
-  return receive_line(socket);
+  connection.append({"PSYNC", resumes ? received_.replication_id : "?",
+                     resumes ? std::to_string(received_.offset + 1) : "-1"});
+  return receive_line(connection);
 }
 
-bool ReplicaLink::handshake(client::Socket& socket) {
-  const std::string line = request_stream(socket);
+bool ReplicaLink::handshake(client::Connection& connection) {
+  const std::string line = request_stream(connection);
   std::string verdict;
   std::string id = received_.replication_id;
   uint64_t offset = 0;
@@ -94,11 +84,11 @@ bool ReplicaLink::handshake(client::Socket& socket) {
     received_ = {"", offset};
     next.feed = std::make_shared<Feed>(directory_, offset, true);
     publish({next.feed, "", "", ""});
-    if (!receive_snapshot(socket, next.feed->snapshot)) {
+    if (!receive_snapshot(connection, next.feed->snapshot)) {
       return false;
     }
   } else if (verdict != "+CONTINUE") {
-    socket.fail(line);
+    connection.fail(line);
     if (!line.empty() && !is_transient_error(line.substr(1))) {
       next.refusal = source_.address() + " refused replication: " + line.substr(1);
       publish(next);
@@ -113,42 +103,42 @@ bool ReplicaLink::handshake(client::Socket& socket) {
   return true;
 }
 
-bool ReplicaLink::receive_snapshot(client::Socket& socket, Spool& spool) {
+bool ReplicaLink::receive_snapshot(client::Connection& connection, Spool& spool) {
   constexpr std::string_view kDiskless = "$EOF:";
-  const std::string header = receive_line(socket);
+  const std::string header = receive_line(connection);
   if (header.starts_with(kDiskless)) {
     // The source sends nothing after the end mark until it gets an acknowledgement.
     const std::string mark = header.substr(kDiskless.size());
-    for (std::string tail; tail != mark && socket.error().empty();) {
-      const std::string_view bytes = receive(socket, UINT64_MAX);
+    for (std::string tail; tail != mark && !connection.has_failed();) {
+      const std::string_view bytes = receive(connection, UINT64_MAX);
       spool.append(bytes);
       tail += bytes;
       tail.erase(0, tail.size() - std::min(tail.size(), mark.size()));
     }
   } else if (const auto size = resp::parse_int64(header.starts_with('$') ? header.substr(1) : "")) {
-    for (auto left = static_cast<uint64_t>(*size); left > 0 && socket.error().empty();) {
-      const std::string_view bytes = receive(socket, left);
+    for (auto left = static_cast<uint64_t>(*size); left > 0 && !connection.has_failed();) {
+      const std::string_view bytes = receive(connection, left);
       spool.append(bytes);
       left -= bytes.size();
     }
   } else {
-    socket.fail("expected a snapshot, but received " + header);
+    connection.fail("expected a snapshot, but received " + header);
   }
-  return socket.error().empty();
+  return !connection.has_failed();
 }
 
 /// Each new applied offset is acknowledged at once, which also answers REPLCONF GETACK.
-void ReplicaLink::receive_stream(client::Socket& socket, Feed& feed) {
+void ReplicaLink::receive_stream(client::Connection& connection, Feed& feed) {
   uint64_t acknowledged = 0;
   std::chrono::steady_clock::time_point heartbeat_due;
-  while (socket.error().empty()) {
+  while (!connection.has_failed()) {
     const auto now = std::chrono::steady_clock::now();
     if (feed.applied_offset != acknowledged || now >= heartbeat_due) {
       acknowledged = feed.applied_offset;
       heartbeat_due = now + std::chrono::milliseconds(250);
-      send_without_reply(socket, {"REPLCONF", "ACK", std::to_string(acknowledged)});
+      connection.append({"REPLCONF", "ACK", std::to_string(acknowledged)});
     }
-    if (const std::string_view bytes = receive(socket, UINT64_MAX); !bytes.empty()) {
+    if (const std::string_view bytes = receive(connection, UINT64_MAX); !bytes.empty()) {
       feed.stream.append(bytes);
       received_.offset += bytes.size();
       const std::lock_guard lock(mutex_);
@@ -158,11 +148,11 @@ void ReplicaLink::receive_stream(client::Socket& socket, Feed& feed) {
   }
 }
 
-std::string ReplicaLink::receive_line(client::Socket& socket) {
+std::string ReplicaLink::receive_line(client::Connection& connection) {
   constexpr size_t kLineBytesMax = 1000;
   std::string line;
-  while (socket.error().empty()) {
-    const std::string_view byte = receive(socket, 1);
+  while (!connection.has_failed()) {
+    const std::string_view byte = receive(connection, 1);
     if (byte == "\n" && !line.empty()) {
       return line;
     }
@@ -173,16 +163,16 @@ std::string ReplicaLink::receive_line(client::Socket& socket) {
   return "";
 }
 
-std::string_view ReplicaLink::receive(client::Socket& socket, uint64_t bytes_max) {
+std::string_view ReplicaLink::receive(client::Connection& connection, uint64_t bytes_max) {
   const auto now = std::chrono::steady_clock::now();
   if (is_stopping_) {
-    socket.fail("the import has ended");
-  } else if (socket.wait_for_input(std::chrono::milliseconds(10))) {
+    connection.fail("the import has ended");
+  } else if (connection.wait_for_input(std::chrono::milliseconds(10))) {
     last_input_ = now;
     return {buffer_.data(),
-            socket.receive({buffer_.data(), std::min<uint64_t>(bytes_max, buffer_.size())})};
+            connection.receive({buffer_.data(), std::min<uint64_t>(bytes_max, buffer_.size())})};
   } else if (now > last_input_ + source_.timeout) {
-    socket.fail("nothing arrived within the timeout");
+    connection.fail("nothing arrived within the timeout");
   }
   return {};
 }

@@ -54,15 +54,16 @@ class ReplicaLink {
  private:
   void run();
   /// Returns the source's answer to PSYNC, or an earlier error reply.
-  std::string request_stream(client::Socket& socket);
+  std::string request_stream(client::Connection& connection);
   /// Returns true if the stream follows, after spooling any snapshot.
-  bool handshake(client::Socket& socket);
-  bool receive_snapshot(client::Socket& socket, Spool& spool);
-  void receive_stream(client::Socket& socket, Feed& feed);
+  bool handshake(client::Connection& connection);
+  bool receive_snapshot(client::Connection& connection, Spool& spool);
+  void receive_stream(client::Connection& connection, Feed& feed);
   /// Returns the next line that is not empty, or an empty string after a failure.
-  std::string receive_line(client::Socket& socket);
-  /// Returns a view of `buffer_`, which is empty after a failure or if no input arrives soon.
-  std::string_view receive(client::Socket& socket, uint64_t bytes_max);
+  std::string receive_line(client::Connection& connection);
+  /// Sends the appended commands. Returns a view of `buffer_`, which is empty after a failure or if
+  /// no input arrives soon.
+  std::string_view receive(client::Connection& connection, uint64_t bytes_max);
   void publish(State state);
 
   const client::Endpoint source_;

@@ -3,8 +3,7 @@
 #include <clocale>
 #include <sstream>
 
-#include "server/terminal/table.h"
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::terminal {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/terminal/text.h"
+#include "server/terminal/terminal.h"
 
 #include <fmt/core.h>
 #include <sys/ioctl.h>
@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <cstdlib>
 #include <cwchar>
+#include <numeric>
+#include <utility>
 #include <vector>
 
 #include "replication/base/text.h"
@@ -81,6 +83,9 @@ std::string scaled(uint64_t number, double base, std::string_view separator,
   return fmt::format("{:.{}f}{}{}", value, value < 99.95 ? 1 : 0, separator, prefixes.front());
 }
 
+constexpr size_t kColumnGap = 2;
+constexpr size_t kNameWidthMin = 10;
+
 }  // namespace
 
 bool is_terminal(std::FILE* stream) {
@@ -135,6 +140,90 @@ std::string format_bytes(uint64_t bytes) {
 
 std::string format_count(uint64_t count) {
   return count < 10'000 ? std::to_string(count) : scaled(count, 1000, "", "kMGTPE");
+}
+
+Table::Table(std::vector<Column> columns) : columns_(std::move(columns)), rows_(1) {
+  for (const Column& column : columns_) {
+    rows_.front().push_back(column.title);
+  }
+}
+
+void Table::add(std::vector<std::string> cells) {
+  rows_.push_back(std::move(cells));
+}
+
+std::vector<size_t> Table::fitted_widths(size_t width) const {
+  std::vector<size_t> widths(columns_.size());
+  for (const auto& row : rows_) {
+    for (size_t i = 0; i < widths.size(); ++i) {
+      widths[i] = std::max(widths[i], printed_width(row.at(i), width));
+    }
+  }
+  while (widths.size() > 1 &&
+         std::accumulate(widths.begin(), widths.end(), kColumnGap * (widths.size() - 1)) > width) {
+    size_t* widest = nullptr;
+    for (size_t i = 0; i < widths.size(); ++i) {
+      if (columns_[i].kind == Kind::kName &&
+          widths[i] > std::max(kNameWidthMin, columns_[i].title.size()) &&
+          (widest == nullptr || widths[i] >= *widest)) {
+        widest = &widths[i];
+      }
+    }
+    if (widest != nullptr) {
+      --*widest;
+    } else {
+      widths.pop_back();
+    }
+  }
+  return widths;
+}
+
+std::string Table::text(size_t width) const {
+  const std::vector<size_t> widths = fitted_widths(width);
+  std::string lines;
+  for (const auto& row : rows_) {
+    for (size_t i = 0; i < widths.size(); ++i) {
+      const std::string cell = printable(row[i], widths[i]);
+      const std::string padding(widths[i] - printed_width(row[i], widths[i]), ' ');
+      lines += columns_[i].kind == Kind::kNumber ? padding + cell : cell + padding;
+      lines.append(kColumnGap, ' ');
+    }
+    lines.erase(lines.find_last_not_of(' ') + 1);
+    lines += '\n';
+  }
+  return lines;
+}
+
+std::string bar_text(uint64_t percent, size_t cells) {
+  const size_t filled = std::min<uint64_t>(percent, 100) * cells / 100;
+  return fmt::format("[{:-<{}}] {:3}%", std::string(filled, '#'), cells, percent);
+}
+
+void ProgressBar::show(uint64_t done, uint64_t total, std::string_view text) {
+  constexpr size_t kCells = 16;
+  if (!is_due()) {
+    return;
+  }
+  due_ = std::chrono::steady_clock::now() + std::chrono::milliseconds(is_terminal_ ? 100 : 1000);
+  std::string line;
+  if (total != 0) {
+    const uint64_t percent = std::min(done, total) * 100 / total;
+    line = is_terminal_ ? bar_text(percent, kCells) + " " : fmt::format("{:3}% ", percent);
+  } else if (is_terminal_) {
+    line = fmt::format("[{:-<{}}] ", std::string(frame_++ % (kCells - 2), '-') + "###", kCells);
+  }
+  line += printable(text, columns_of(stderr) - 1 - line.size());
+  if (line != shown_) {
+    std::fprintf(stderr, is_terminal_ ? "\r%s\033[K" : "%s\n", line.c_str());
+    shown_ = line;
+  }
+}
+
+void ProgressBar::erase() {
+  if (is_terminal_ && !shown_.empty()) {
+    std::fputs("\r\033[K", stderr);
+    shown_.clear();
+  }
 }
 
 }  // namespace kindred::terminal
