@@ -1,4 +1,4 @@
-#include "server/ctl/backups.h"
+#include "server/ctl/commands.h"
 
 #include <fmt/core.h>
 
@@ -31,7 +31,7 @@ class Stopwatch {
   terminal::ProgressBar bar_;
 };
 
-std::optional<Json> take_backup(NodeClient& node, const std::string& name) {
+Answer take_backup(NodeClient& node, const std::string& name) {
   Stopwatch stopwatch;
   const auto show = [&] { stopwatch.show("backing up"); };
   return name.empty() ? node.call_slow({"RING", "BACKUP"}, show)
@@ -49,11 +49,9 @@ backup::Verdict verify_with_progress(const std::string& path) {
 
 }  // namespace
 
-ExitCode run_backup(NodeClient& node, Output& out, const std::string& name) {
+Ending run_backup(NodeClient& node, Output& out, const std::string& name) {
   const auto parts = take_backup(node, name);
-  if (!parts) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(parts);
   std::map<std::string, std::vector<std::string>> nodes_by_place;
   bool is_partial = false;
   for (const Json& part : *parts) {
@@ -70,7 +68,7 @@ ExitCode run_backup(NodeClient& node, Output& out, const std::string& name) {
   return out.finish({{"parts", *parts}});
 }
 
-ExitCode run_verify(Output& out, const std::string& path) {
+Ending run_verify(Output& out, const std::string& path) {
   Json backups = Json::array();
   bool all_are_good = true;
   for (const std::string& one : backup::backups_to_verify(path)) {

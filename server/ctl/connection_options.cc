@@ -22,20 +22,21 @@ std::string take_secret(const char* name) {
   return secret;
 }
 
-std::string apply_server(ConnectionOptions& options) {
+Result<> apply_server(ConnectionOptions& options) {
   const std::string& server = options.server;
   if (server.find("://") != std::string::npos || server.find('@') != std::string::npos) {
-    return options.endpoint.set_url(server, &options.database)
-               ? ""
-               : "a URL must have the form redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE]";
-  }
-  if (std::ranges::count(server, ':') == 1 || server.starts_with('[')) {
-    return options.endpoint.set_address(server) ? "" : "'" + server + "' is not a valid HOST:PORT";
-  }
-  if (!server.empty()) {
+    if (!options.endpoint.set_url(server, &options.database)) {
+      return make_error(
+          "a URL must have the form redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE]");
+    }
+  } else if (std::ranges::count(server, ':') == 1 || server.starts_with('[')) {
+    if (!options.endpoint.set_address(server)) {
+      return make_error("'" + server + "' is not a valid HOST:PORT");
+    }
+  } else if (!server.empty()) {
     options.endpoint.host = server;
   }
-  return "";
+  return {};
 }
 
 /// Applies the variables that configure the node in a container. They are never used for a server
@@ -57,10 +58,8 @@ void apply_local_node_variables(ConnectionOptions& options) {
 
 }  // namespace
 
-std::string ConnectionOptions::resolve(const char* password_variable) {
-  if (std::string error = apply_server(*this); !error.empty()) {
-    return error;
-  }
+Result<> ConnectionOptions::resolve(const char* password_variable) {
+  KINDRED_TRY(apply_server(*this));
   std::string& password = endpoint.password;
   if (const std::string secret = take_secret(password_variable); password.empty()) {
     password = secret;
@@ -74,11 +73,11 @@ std::string ConnectionOptions::resolve(const char* password_variable) {
   } else if (!password_file.empty()) {
     std::ifstream file(password_file);
     if (!std::getline(file, password)) {
-      return "can't read a password from '" + password_file + "'";
+      return make_error("can't read a password from '" + password_file + "'");
     }
     password.erase(password.find_last_not_of('\r') + 1);
   }
-  return "";
+  return {};
 }
 
 std::string environment_value(const char* name) {

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 
+#include "replication/base/result.h"
 #include "server/client/endpoint.h"
 
 namespace kindred::ctl {
@@ -18,9 +19,9 @@ struct ConnectionOptions {
   std::optional<uint64_t> database;
 
   /// Completes `endpoint` and `database` from the other fields. The password comes from the
-  /// environment variable `password_variable` unless an option gives one. Returns an error message
-  /// that contains no secret, or an empty string.
-  [[nodiscard]] std::string resolve(const char* password_variable);
+  /// environment variable `password_variable` unless an option gives one. An error contains no
+  /// secret.
+  Result<> resolve(const char* password_variable);
 };
 
 /// Returns the value of an environment variable, or an empty string.

@@ -1,4 +1,4 @@
-#include "server/ctl/follow.h"
+#include "server/ctl/commands.h"
 
 #include <fmt/core.h>
 #include <poll.h>
@@ -167,30 +167,17 @@ class FollowTerminal final : public transfer::FollowOperator {
   Json comparison_;
 };
 
-/// The import waits for a server that fails later, but a wrong address or password is reported.
-std::optional<Failure> check_follow_endpoints(const transfer::FollowOptions& options) {
-  if (const client::Connection target(options.target); target.has_failed()) {
-    return failure_of(target);
-  }
-  if (options.detaches) {
-    return std::nullopt;
-  }
-  if (const client::Connection source(options.source); source.has_failed()) {
-    Failure failure = failure_of(source);
-    failure.advice =
-        "`kindred-ctl import --help` explains how to name the source and its password.";
-    return failure;
-  }
-  return std::nullopt;
-}
-
 }  // namespace
 
-ExitCode run_follow(const transfer::FollowOptions& options, Output& out) {
+Ending run_follow(const transfer::FollowOptions& options, Output& out) {
   std::signal(SIGUSR1, note_follow_request);
   std::signal(SIGUSR2, note_follow_request);
-  if (const std::optional<Failure> failure = check_follow_endpoints(options)) {
-    return out.fail(*failure);
+  // The import waits for a server that fails later, but a wrong address or password is reported.
+  KINDRED_TRY(check_connection(client::Connection(options.target)));
+  if (!options.detaches) {
+    KINDRED_TRY(check_connection(
+        client::Connection(options.source),
+        "`kindred-ctl import --help` explains how to name the source and its password."));
   }
   std::signal(SIGINT, interrupt_follow);
   std::signal(SIGTERM, interrupt_follow);

@@ -12,15 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "server/ctl/backups.h"
+#include "server/ctl/commands.h"
 #include "server/ctl/connection_options.h"
-#include "server/ctl/explain.h"
-#include "server/ctl/follow.h"
-#include "server/ctl/health.h"
-#include "server/ctl/membership.h"
-#include "server/ctl/repair.h"
-#include "server/ctl/top.h"
-#include "server/ctl/transfers.h"
 
 namespace kindred::ctl {
 namespace {
@@ -80,12 +73,13 @@ class CommandLine {
         std::fputs(app_.help().c_str(), stderr);
         return out_.fail({ExitCode::kUsage, "name a subcommand, such as status"});
       }
-      return actions_.at(app_.get_subcommands().front())();
+      const Ending ending = actions_.at(app_.get_subcommands().front())();
+      return ending ? *ending : out_.fail(ending.error());
     } catch (const CLI::Success& request) {
       app_.exit(request);
       return ExitCode::kSuccess;
     } catch (const CLI::ParseError& error) {
-      return refuse(error.what());
+      return out_.fail(refuse(error.what()).error());
     } catch (const Json::exception& error) {
       return out_.fail({ExitCode::kFailed,
                         std::string("the server sent an unexpected reply: ") + error.what(),
@@ -94,10 +88,10 @@ class CommandLine {
   }
 
  private:
-  using Action = std::function<ExitCode()>;
+  using Action = std::function<Ending()>;
 
-  ExitCode refuse(const std::string& error) {
-    return out_.fail({ExitCode::kUsage, error, "Add --help to see the usage."});
+  static Ending refuse(const std::string& error) {
+    return make_error(Failure{ExitCode::kUsage, error, "Add --help to see the usage."});
   }
 
   template <typename Value>
@@ -114,18 +108,18 @@ class CommandLine {
   }
 
   /// Completes the connection options, and then runs the action.
-  ExitCode with_endpoint(double default_timeout_s, const Action& action) {
+  Ending with_endpoint(double default_timeout_s, const Action& action) {
     const double timeout_s = timeout_s_ > 0 ? timeout_s_ : default_timeout_s;
     connection_.endpoint.timeout =
         std::chrono::milliseconds(static_cast<int64_t>(timeout_s * 1000));
-    const std::string error = connection_.resolve("REDISCLI_AUTH");
+    const Result<> resolved = connection_.resolve("REDISCLI_AUTH");
     keys_.database = keys_.database ? keys_.database : connection_.database;
-    return error.empty() ? action() : refuse(error);
+    return resolved ? action() : refuse(resolved.error());
   }
 
   /// Adds a subcommand that sends commands to a Kindred node.
   CLI::App* add_remote(const char* name, const char* help,
-                       const std::function<ExitCode(NodeClient&)>& action) {
+                       const std::function<Ending(NodeClient&)>& action) {
     return add(name, help, [this, action] {
       return with_endpoint(kTimeoutS, [&] {
         NodeClient node(connection_.endpoint);
@@ -368,12 +362,12 @@ class CommandLine {
         command->get_footer());
   }
 
-  ExitCode follow() {
+  Ending follow() {
     source_.endpoint.timeout = connection_.endpoint.timeout;
     source_.endpoint.tls = connection_.endpoint.tls;
     source_.endpoint.tls.is_enabled = false;
-    if (const std::string error = source_.resolve("KINDRED_FROM_AUTH"); !error.empty()) {
-      return refuse(error);
+    if (const Result<> resolved = source_.resolve("KINDRED_FROM_AUTH"); !resolved) {
+      return refuse(resolved.error());
     }
     if (!paths_.empty() || source_.database.value_or(0) != 0) {
       return refuse("--follow imports all databases of a server; name no file or database");
@@ -388,13 +382,13 @@ class CommandLine {
       target_.endpoint.tls = connection_.endpoint.tls;
       return with_endpoint(kTransferTimeoutS, [this] {
         target_.endpoint.timeout = connection_.endpoint.timeout;
-        const std::string error = target_.resolve("KINDRED_TO_AUTH");
+        const Result<> resolved = target_.resolve("KINDRED_TO_AUTH");
         if (target_.database && !keys_.database) {
           return refuse(kAmbiguousDatabase);
         }
         keys_.to_database = keys_.to_database ? keys_.to_database : target_.database;
-        return error.empty() ? run_copy(connection_.endpoint, target_.endpoint, out_, keys_)
-                             : refuse(error);
+        return resolved ? run_copy(connection_.endpoint, target_.endpoint, out_, keys_)
+                        : refuse(resolved.error());
       });
     });
     copy->add_option("FROM", connection_.server, "The source, as HOST:PORT or a URL.")->required();

@@ -1,19 +1,125 @@
-#include "server/ctl/membership.h"
-
 #include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
+#include <cstdint>
 #include <iostream>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
 
 #include "protocol/resp/ascii.h"
-#include "server/ctl/change_watcher.h"
+#include "server/ctl/commands.h"
+#include "server/ctl/node_client.h"
 #include "server/report/wording.h"
+#include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
 
 namespace {
+
+/// Shows the progress of a committed membership change. If its node leaves or fails, it turns to
+/// another member.
+class ChangeWatcher {
+ public:
+  /// `report` came from `node`.
+  ChangeWatcher(const NodeClient& node, const Json& report);
+
+  /// Blocks until the cluster has reached `epoch` and no data is moving. Returns a failure if no
+  /// member answers, or if the transfers are reported as stalled for `stall_timeout`.
+  Result<void, Failure> wait(uint64_t epoch, std::chrono::seconds stall_timeout);
+
+ private:
+  std::optional<Json> next_report();
+  void show(const Json& transfers);
+
+  std::string cluster_id_;
+  std::vector<client::Endpoint> members_;  // The first is the one in use.
+  std::optional<NodeClient> node_;
+  terminal::ProgressBar bar_;
+};
+
+const Json* find_stall(const Json& report) {
+  for (const Json& problem : report.at("problems")) {
+    if (text_at(problem, "code") == "transfers-stalled") {
+      return &problem;
+    }
+  }
+  return nullptr;
+}
+
+ChangeWatcher::ChangeWatcher(const NodeClient& node, const Json& report)
+    : cluster_id_(text_at(report, "cluster_id")) {
+  for (const Json& member : report.at("nodes")) {
+    const bool is_connected = member.at("name") == report.at("node");
+    members_.insert(is_connected ? members_.begin() : members_.end(),
+                    node.endpoint_of(report, member));
+  }
+}
+
+std::optional<Json> ChangeWatcher::next_report() {
+  for (size_t tried = 0; tried < members_.size(); ++tried) {
+    if (!node_) {
+      node_.emplace(members_.front());
+    }
+    if (auto report = node_->member_report();
+        report && text_at(*report, "cluster_id") == cluster_id_) {
+      return std::make_optional(std::move(*report));
+    }
+    node_.reset();
+    std::rotate(members_.begin(), members_.begin() + 1, members_.end());
+  }
+  return std::nullopt;
+}
+
+void ChangeWatcher::show(const Json& transfers) {
+  uint64_t done = 0;
+  uint64_t total = 0;
+  uint64_t bytes = 0;
+  bool is_stalled = false;
+  for (const Json& receiver : transfers.at("nodes")) {
+    done += number_at(receiver, "replicas_done");
+    total += number_at(receiver, "replicas_total");
+    bytes += number_at(receiver, "bytes");
+    is_stalled |= number_at(receiver, "stalled") != 0;
+  }
+  std::string text =
+      fmt::format("{} of {} replicas, {}", done, total, terminal::format_bytes(bytes));
+  if (is_stalled) {
+    text += ", waiting for a node";
+  } else if (done == total) {
+    text += ", handing over";
+  } else if (!transfers.at("eta_s").is_null()) {
+    text += fmt::format(", {} left", cell_at(transfers, "eta_s", terminal::format_duration));
+  }
+  bar_.show(number_at(transfers, "percent"), 100, text);
+}
+
+Result<void, Failure> ChangeWatcher::wait(uint64_t epoch, std::chrono::seconds stall_timeout) {
+  using Clock = std::chrono::steady_clock;
+  Clock::time_point moving = Clock::now();
+  while (const auto report = next_report()) {
+    if (number_at(*report, "epoch") >= epoch) {
+      if (number_at(report->at("transfers"), "active") == 0) {
+        return {};
+      }
+      show(report->at("transfers"));
+    }
+    if (const Json* stall = find_stall(*report); stall == nullptr) {
+      moving = Clock::now();
+    } else if (Clock::now() >= moving + stall_timeout) {
+      return make_error(Failure{ExitCode::kWarning, "the change is committed, but has stalled",
+                                text_at(*report, "summary") + " " + text_at(*stall, "remedy")});
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(250));
+  }
+  return make_error(Failure{ExitCode::kUnreachable,
+                            "the change is committed, but no member can be asked for its progress",
+                            "Run `kindred-ctl status` at a remaining member."});
+}
 
 void print_sites(Output& out, const Json& plan) {
   const Json& sites = plan.at("datacenters");
@@ -90,20 +196,20 @@ class MembershipChange {
     }
     epoch_ = number_at(report, "epoch");
     is_committed_ = targets_.empty() && options_.replicas == 0;
-    const bool succeeded = (is_committed_ || plan_and_commit()) &&
-                           (options_.is_dry_run || options_.skips_waiting || wait(report));
-    if (!succeeded && verb_ == "join" && failure_->advice.empty()) {
-      failure_->advice = waiting_text(report);
+    Step done = carry_out(report);
+    if (!done && verb_ == "join" && done.error().advice.empty()) {
+      done.error().advice = waiting_text(report);
     }
     const Json result = {{"plan", plan_}, {"committed", is_committed_}, {"finished", is_finished_}};
-    return succeeded ? out_.finish(result) : out_.fail(*failure_, result);
+    return done ? out_.finish(result) : out_.fail(done.error(), result);
   }
 
  private:
-  /// Records the first failure, and returns false.
-  bool fail(const Failure& failure) {
-    failure_ = failure_.value_or(failure);
-    return false;
+  using Step = Result<void, Failure>;
+
+  static Step cluster_has_changed() {
+    return make_error(Failure{ExitCode::kFailed, "the cluster has changed since the plan was made",
+                              "Run the command again."});
   }
 
   bool is_own(const std::string& change) const {
@@ -119,107 +225,98 @@ class MembershipChange {
   }
 
   /// Reads the plan, which is null if nothing is staged. Fails if it has someone else's changes.
-  bool read_plan() {
-    const auto plans = node_.call({"RING", "PLAN"});
-    if (!plans) {
-      return fail(node_.failure());
-    }
+  Step read_plan() {
+    const Answer plans = node_.call({"RING", "PLAN"});
+    KINDRED_TRY(plans);
     plan_ = plans->empty() ? Json() : plans->front();
     if (!plan_.is_null() &&
         !std::ranges::all_of(plan_.at("changes").get<std::vector<std::string>>(),
                              [this](const std::string& change) { return is_own(change); })) {
-      return fail({ExitCode::kFailed, "other changes are staged: " + list_at(plan_, "changes"),
-                   "Apply them with `RING COMMIT`, or discard them with `RING CLEAR`."});
+      return make_error(
+          Failure{ExitCode::kFailed, "other changes are staged: " + list_at(plan_, "changes"),
+                  "Apply them with `RING COMMIT`, or discard them with `RING CLEAR`."});
     }
-    return true;
+    return {};
   }
 
-  bool send_changes() {
-    const auto send_node = [this](const std::string& target) {
-      return node_.call_slow({"RING", verb_, target}).has_value();
-    };
-    const bool is_sent =
-        options_.datacenter.empty() || targets_.empty()
-            ? std::ranges::all_of(targets_, send_node)
-            : node_.call_slow({"RING", verb_, "DATACENTER", options_.datacenter}).has_value();
-    return is_sent && (options_.replicas == 0 ||
-                       node_.call_slow({"RING", "REPLICAS", std::to_string(options_.replicas)}));
+  Step send_changes() {
+    if (!options_.datacenter.empty() && !targets_.empty()) {
+      KINDRED_TRY(node_.call_slow({"RING", verb_, "DATACENTER", options_.datacenter}));
+    } else {
+      for (const std::string& target : targets_) {
+        KINDRED_TRY(node_.call_slow({"RING", verb_, target}));
+      }
+    }
+    if (options_.replicas != 0) {
+      KINDRED_TRY(node_.call_slow({"RING", "REPLICAS", std::to_string(options_.replicas)}));
+    }
+    return {};
   }
 
-  bool stage() {
-    if (!read_plan()) {
-      return false;
-    }
+  Step stage() {
+    KINDRED_TRY(read_plan());
     was_staged_ = !plan_.is_null();
-    if (!send_changes()) {
-      fail(node_.failure());
-      unstage();
-      return false;
+    if (Step sent = send_changes(); !sent) {
+      static_cast<void>(unstage());  // The first failure is the one to report.
+      return sent;
     }
-    return read_plan() && (!plan_.is_null() || fail_as_changed());
+    KINDRED_TRY(read_plan());
+    return plan_.is_null() ? cluster_has_changed() : Step();
   }
 
-  bool unstage() {
-    return was_staged_ || (read_plan() && (plan_.is_null() || node_.call_slow({"RING", "CLEAR"}) ||
-                                           fail(node_.failure())));
-  }
-
-  bool fail_as_changed() {
-    return fail({ExitCode::kFailed, "the cluster has changed since the plan was made",
-                 "Run the command again."});
+  Step unstage() {
+    if (!was_staged_) {
+      KINDRED_TRY(read_plan());
+      if (!plan_.is_null()) {
+        KINDRED_TRY(node_.call_slow({"RING", "CLEAR"}));
+      }
+    }
+    return {};
   }
 
   // Nothing stays staged while the question is open, so Ctrl-C leaves nothing behind.
-  bool confirm() {
+  Step confirm() {
     const Json reviewed = plan_;
-    if (!unstage()) {
-      return false;
-    }
+    KINDRED_TRY(unstage());
     if (!ask_for_confirmation()) {
-      return fail({ExitCode::kFailed, "the plan was not confirmed, so nothing was changed",
-                   "Add --yes to commit it without a question."});
+      return make_error(Failure{ExitCode::kFailed,
+                                "the plan was not confirmed, so nothing was changed",
+                                "Add --yes to commit it without a question."});
     }
-    if (!stage()) {
-      return false;
-    }
+    KINDRED_TRY(stage());
     for (const char* field : {"changes", "partitions_that_move", "crowded"}) {
       if (plan_.at(field) != reviewed.at(field)) {
-        return unstage() && fail_as_changed();
+        KINDRED_TRY(unstage());
+        return cluster_has_changed();
       }
     }
-    return true;
+    return {};
   }
 
-  bool plan_and_commit() {
-    if (!stage()) {
-      return false;
-    }
+  Step plan_and_commit() {
+    KINDRED_TRY(stage());
     print_plan(out_, plan_);
     if (options_.is_dry_run) {
       return unstage();
     }
-    if (!options_.is_confirmed && !confirm()) {
-      return false;
-    }
-    const auto epoch = node_.call_slow({"RING", "COMMIT"});
-    if (!epoch) {
-      return fail(node_.failure());
-    }
+    KINDRED_TRY(options_.is_confirmed ? Step() : confirm());
+    const Answer epoch = node_.call_slow({"RING", "COMMIT"});
+    KINDRED_TRY(epoch);
     epoch_ = epoch->get<uint64_t>();
     is_committed_ = true;
     out_.paragraph("The change is committed, and continues even if this program ends.");
-    return true;
+    return {};
   }
 
-  bool wait(const Json& report) {
-    const auto failure =
-        ChangeWatcher(node_, report).wait(epoch_, std::chrono::seconds(options_.stall_timeout_s));
-    if (failure) {
-      return fail(*failure);
+  Step carry_out(const Json& report) {
+    KINDRED_TRY(is_committed_ ? Step() : plan_and_commit());
+    if (!options_.is_dry_run && !options_.skips_waiting) {
+      KINDRED_TRY(ChangeWatcher(node_, report)
+                      .wait(epoch_, std::chrono::seconds(options_.stall_timeout_s)));
+      is_finished_ = true;
+      out_.paragraph("The change is complete, and all partitions have moved.");
     }
-    is_finished_ = true;
-    out_.paragraph("The change is complete, and all partitions have moved.");
-    return true;
+    return {};
   }
 
   NodeClient& node_;
@@ -232,16 +329,13 @@ class MembershipChange {
   bool was_staged_ = false;  // Whether the change had been staged by someone else.
   bool is_committed_ = false;
   bool is_finished_ = false;
-  std::optional<Failure> failure_;
 };
 
 }  // namespace
 
-ExitCode run_join(NodeClient& node, Output& out, const ChangeOptions& options) {
+Ending run_join(NodeClient& node, Output& out, const ChangeOptions& options) {
   const auto report = node.member_report();
-  if (!report) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(report);
   std::vector<std::string> targets;
   for (const std::string& name : options.nodes) {
     // A new node may have the address of a member that is down, so the server decides about those.
@@ -269,11 +363,9 @@ ExitCode run_join(NodeClient& node, Output& out, const ChangeOptions& options) {
   return MembershipChange(node, out, options, "join", targets).run(*report);
 }
 
-ExitCode run_leave(NodeClient& node, Output& out, const ChangeOptions& options) {
+Ending run_leave(NodeClient& node, Output& out, const ChangeOptions& options) {
   const auto report = node.member_report();
-  if (!report) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(report);
   std::vector<std::string> names = options.nodes;
   for (const Json& member : report->at("nodes")) {
     if (!options.datacenter.empty() && text_at(member, "datacenter") == options.datacenter) {

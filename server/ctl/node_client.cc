@@ -24,78 +24,80 @@ Failure failure_of_reply(const std::string& error) {
 
 }  // namespace
 
-Failure failure_of(const client::Connection& connection) {
-  if (connection.is_denied()) {
-    return {ExitCode::kDenied, connection.error(),
-            "Check --user, and the password in REDISCLI_AUTH, --password-file or -a."};
+Result<void, Failure> check_connection(const client::Connection& connection, const char* advice) {
+  if (!connection.has_failed()) {
+    return {};
   }
-  return {ExitCode::kUnreachable, connection.error(),
-          "Name the client port of any running node with -h and -p. A TLS port also needs --tls, "
-          "and usually --cacert, --cert and --key."};
+  const char* const usual =
+      connection.is_denied()
+          ? "Check --user, and the password in REDISCLI_AUTH, --password-file or -a."
+          : "Name the client port of any running node with -h and -p. A TLS port also needs --tls, "
+            "and usually --cacert, --cert and --key.";
+  return make_error(Failure{connection.is_denied() ? ExitCode::kDenied : ExitCode::kUnreachable,
+                            connection.error(), advice != nullptr ? advice : usual});
 }
 
-bool NodeClient::connect() {
+Result<void, Failure> NodeClient::connect() {
   // Input on an idle connection means that the node has closed it.
   if (connection_ && !connection_->wait_for_input({})) {
-    return true;
+    return {};
   }
   connection_.emplace(endpoint_).append({"HELLO", "3", "SETNAME", "kindred-ctl"});
-  if (database_ != 0) {
+  Answer answer = read();
+  if (answer && database_ != 0) {
     connection_->append({"SELECT", std::to_string(database_)});
+    answer = read();
   }
-  if (!read() || (database_ != 0 && !read())) {
+  if (!answer) {
     connection_.reset();
+    return make_error(answer.error());
   }
-  return connection_.has_value();
+  return {};
 }
 
-std::optional<Json> NodeClient::read() {
+Answer NodeClient::read() {
   const client::Reply reply = connection_->read();
-  if (reply == nullptr || reply->is_error()) {
-    failure_ = reply == nullptr ? failure_of(*connection_) : failure_of_reply(reply->text);
-    return std::nullopt;
+  KINDRED_TRY(check_connection(*connection_));
+  if (reply->is_error()) {
+    return make_error(failure_of_reply(reply->text));
   }
-  return std::make_optional(json_of(*reply));
+  return json_of(*reply);
 }
 
-std::optional<Json> NodeClient::call(const Words& words) {
-  if (!connect()) {
-    return std::nullopt;
-  }
+Answer NodeClient::call(const Words& words) {
+  KINDRED_TRY(connect());
   connection_->append(words);
   return read();
 }
 
-std::optional<Json> NodeClient::call_slow(const Words& words,
-                                          const std::function<void()>& on_waiting) {
+Answer NodeClient::call_slow(const Words& words, const std::function<void()>& on_waiting) {
   constexpr std::chrono::milliseconds kTick(200);
   constexpr uint64_t kTicksPerProbe = 5;
-  if (!connect()) {
-    return std::nullopt;
-  }
+  KINDRED_TRY(connect());
   connection_->append(words);
   NodeClient probe(endpoint_);
   for (uint64_t tick = 1; !connection_->wait_for_input(kTick); ++tick) {
     on_waiting();
-    if (tick % kTicksPerProbe == 0 && !probe.call({"HELLO"}) &&
-        probe.failure().code == ExitCode::kUnreachable) {
-      failure_ = probe.failure();
-      failure_.advice =
+    if (tick % kTicksPerProbe != 0) {
+      continue;
+    }
+    if (Answer alive = probe.call({"HELLO"});
+        !alive && alive.error().code == ExitCode::kUnreachable) {
+      alive.error().advice =
           "The command may still take effect. Run `kindred-ctl status` at another node.";
       connection_.reset();
-      return std::nullopt;
+      return alive;
     }
   }
   return read();
 }
 
-std::optional<Json> NodeClient::member_report(bool with_partitions) {
+Answer NodeClient::member_report(bool with_partitions) {
   auto report = with_partitions ? call({"RING", "REPORT", "PARTITIONS"}) : call({"RING", "REPORT"});
   if (report && number_at(*report, "member") == 0) {
-    failure_ = {ExitCode::kFailed,
-                "the node at " + endpoint_.address() + " is not a member of a cluster",
-                "Name a member with -h and -p."};
-    return std::nullopt;
+    return make_error(Failure{
+        ExitCode::kFailed, "the node at " + endpoint_.address() + " is not a member of a cluster",
+        "Name a member with -h and -p."});
   }
   return report;
 }

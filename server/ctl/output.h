@@ -1,13 +1,47 @@
 #pragma once
 
+#include <cstdint>
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <string_view>
 
-#include "server/ctl/failure.h"
-#include "server/ctl/json.h"
+#include "protocol/resp/reply_parser.h"
 #include "server/terminal/terminal.h"
 
 namespace kindred::ctl {
+
+/// Scripts depend on these numbers, which docs/kindred-ctl.md lists.
+enum class ExitCode : uint8_t {
+  kSuccess = 0,
+  kFailed = 1,
+  kUsage = 2,
+  kUnreachable = 3,
+  kDenied = 4,
+  kWarning = 5,
+  kCritical = 6,
+};
+
+/// Why a subcommand has failed.
+struct Failure {
+  ExitCode code = ExitCode::kFailed;
+  std::string message = {};
+  std::string advice = {};  // The next step, unless the message includes it.
+};
+
+/// A reply or a result. Its strings may hold arbitrary bytes, so only json_text() may serialise it.
+/// Reading a field that is missing or has another type throws an exception, which main() reports.
+using Json = nlohmann::ordered_json;
+
+Json json_of(const resp::Reply& reply);
+/// Returns indented JSON in ASCII. A string that is not UTF-8 becomes {"$base64": "..."}.
+std::string json_text(Json value);
+
+std::string text_at(const Json& object, const char* field);
+uint64_t number_at(const Json& object, const char* field);
+/// Formats a numeric field, or returns "-" if it is null.
+std::string cell_at(const Json& object, const char* field, std::string (*format)(uint64_t));
+/// Joins an array of strings with commas.
+std::string list_at(const Json& object, const char* field);
 
 /// Prints either text or JSON to stdout. A subcommand supplies both, and ends with exactly one call
 /// of finish() or fail(). All text is escaped here, so callers pass raw bytes.

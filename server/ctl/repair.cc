@@ -1,4 +1,4 @@
-#include "server/ctl/repair.h"
+#include "server/ctl/commands.h"
 
 #include <fmt/core.h>
 
@@ -82,7 +82,7 @@ class ClusterRepair {
       if (round) {
         return text_at(*round, "result") == "complete";
       }
-      last_failure_ = member->second.failure();
+      last_failure_ = round.error();
       if (last_failure_.code == ExitCode::kUnreachable) {
         members_.erase(member);
       }
@@ -90,14 +90,12 @@ class ClusterRepair {
     return false;
   }
 
-  std::optional<Json> exchange(NodeClient& member, uint64_t partition) {
+  Answer exchange(NodeClient& member, uint64_t partition) {
     const auto reply = member.call_slow({"RING", "REPAIR", std::to_string(partition)});
-    if (!reply) {
-      return std::nullopt;
-    }
+    KINDRED_TRY(reply);
     keys_repaired_ += number_at(reply->at(0), "keys_repaired");
     has_damage_ = has_damage_ || number_at(reply->at(0), "keys_damaged") != 0;
-    return std::make_optional(reply->at(0));
+    return reply->at(0);
   }
 
   const Json& report_;
@@ -110,11 +108,9 @@ class ClusterRepair {
 
 }  // namespace
 
-ExitCode run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partitions) {
+Ending run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partitions) {
   const auto report = node.member_report(true);
-  if (!report) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(report);
   const size_t count = report->at("partitions").size();
   if (partitions.empty()) {
     partitions.resize(count);

@@ -1,4 +1,4 @@
-#include "server/ctl/transfers.h"
+#include "server/ctl/commands.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -61,8 +61,8 @@ plugins::Status register_engines(const std::string& plugin, plugins::Registry* e
 
 }  // namespace
 
-ExitCode run_import(const client::Endpoint& target, Output& out, const std::string& path,
-                    const transfer::ImportOptions& options) {
+Ending run_import(const client::Endpoint& target, Output& out, const std::string& path,
+                  const transfer::ImportOptions& options) {
   if (path.empty() && ::isatty(STDIN_FILENO) == 1) {
     return out.fail({ExitCode::kUsage, "name the file to import, or pipe it in"});
   }
@@ -82,9 +82,7 @@ ExitCode run_import(const client::Endpoint& target, Output& out, const std::stri
                      "Pass --match, --database and --to-database to export instead."});
   }
   client::Connection connection(target);
-  if (connection.has_failed()) {
-    return out.fail(failure_of(connection));
-  }
+  KINDRED_TRY(check_connection(connection));
   transfer::Progress progress;
   std::error_code ignored;
   const bool can_rewind = std::filesystem::is_regular_file(path, ignored);
@@ -94,15 +92,13 @@ ExitCode run_import(const client::Endpoint& target, Output& out, const std::stri
   return finish_transfer(out, progress, is_done ? "" : "the import is incomplete");
 }
 
-ExitCode run_export(const client::Endpoint& source, Output& out, const std::string& path,
-                    const transfer::Selection& keys) {
+Ending run_export(const client::Endpoint& source, Output& out, const std::string& path,
+                  const transfer::Selection& keys) {
   if (path.empty() && (out.is_json() || ::isatty(STDOUT_FILENO) == 1)) {
     return out.fail({ExitCode::kUsage, "name the file to write, because an export is binary"});
   }
   client::Connection connection(source);
-  if (connection.has_failed()) {
-    return out.fail(failure_of(connection));
-  }
+  KINDRED_TRY(check_connection(connection));
   struct stat existing {};
   const bool is_direct =
       path.empty() || (::lstat(path.c_str(), &existing) == 0 && !S_ISREG(existing.st_mode));
@@ -125,26 +121,22 @@ ExitCode run_export(const client::Endpoint& source, Output& out, const std::stri
   return finish_transfer(out, progress, "");
 }
 
-ExitCode run_copy(const client::Endpoint& source, const client::Endpoint& target, Output& out,
-                  const transfer::Selection& keys) {
+Ending run_copy(const client::Endpoint& source, const client::Endpoint& target, Output& out,
+                const transfer::Selection& keys) {
   client::Connection from(source);
   client::Connection to(target);
-  if (from.has_failed() || to.has_failed()) {
-    Failure failure = failure_of(from.has_failed() ? from : to);
-    failure.advice =
-        "`kindred-ctl copy --help` explains how to name both servers and their passwords.";
-    return out.fail(failure);
-  }
+  constexpr char kAdvice[] =
+      "`kindred-ctl copy --help` explains how to name both servers and their passwords.";
+  KINDRED_TRY(check_connection(from, kAdvice));
+  KINDRED_TRY(check_connection(to, kAdvice));
   transfer::Progress progress;
   const bool is_done = transfer::copy_keys(from, keys, to, progress);
   return finish_transfer(out, progress, is_done ? "" : "the copy is incomplete");
 }
 
-ExitCode run_restore(const client::Endpoint& target, Output& out,
-                     const transfer::RestoreOptions& options, const std::string& plugin) {
-  if (const client::Connection connection(target); connection.has_failed()) {
-    return out.fail(failure_of(connection));
-  }
+Ending run_restore(const client::Endpoint& target, Output& out,
+                   const transfer::RestoreOptions& options, const std::string& plugin) {
+  KINDRED_TRY(check_connection(client::Connection(target)));
   plugins::Registry engines;
   plugins::ResolverRegistry resolvers;
   if (const plugins::Status status = register_engines(plugin, &engines, &resolvers); !status.ok()) {

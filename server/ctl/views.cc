@@ -1,11 +1,15 @@
-#include "server/ctl/health.h"
-
+// The subcommands that only show the state of the cluster.
+#include <fmt/chrono.h>
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <chrono>
+#include <ctime>
 #include <nlohmann/json.hpp>
+#include <thread>
 #include <vector>
 
+#include "server/ctl/commands.h"
 #include "server/report/wording.h"
 #include "server/terminal/terminal.h"
 
@@ -181,13 +185,159 @@ Table partition_table(const Json& report) {
   return table;
 }
 
+std::string format_time(uint64_t unix_ms) {
+  return fmt::format("{:%F %T}.{:03}", fmt::gmtime(static_cast<std::time_t>(unix_ms / 1000)),
+                     unix_ms % 1000);
+}
+
+Table version_table(const Json& description) {
+  using enum Table::Kind;
+  Table table({{"WRITTEN (UTC)", kWord}, {"THROUGH", kName}, {"SIZE"}, {"VALUE", kName}});
+  for (const Json& version : description.at("versions")) {
+    const std::string value = text_at(version, "value");
+    table.add(
+        {cell_at(version, "time_ms", format_time),
+         version.at("node").is_null() ? "unknown" : text_at(version, "node"),
+         cell_at(version, "size", terminal::format_bytes),
+         fmt::format("\"{}\"{}", value, value.size() < number_at(version, "size") ? "..." : "")});
+  }
+  return table;
+}
+
+Table conflict_table(const Json& description) {
+  Table table({{"FIELD", Table::Kind::kName}, {"VERSIONS"}});
+  for (const Json& conflict : description.at("conflicts")) {
+    table.add({text_at(conflict, "field"), cell_at(conflict, "versions", terminal::format_count)});
+  }
+  return table;
+}
+
+void print_description(Output& out, const Json& description) {
+  out.paragraph(text_at(description, "summary"));
+  if (!description.at("ttl_ms").is_null()) {
+    out.paragraph(fmt::format("It expires in {}.",
+                              terminal::format_duration(number_at(description, "ttl_ms") / 1000)));
+  }
+  out.table(version_table(description));
+  out.table(conflict_table(description));
+  for (const Json& sentence : description.at("explanation")) {
+    out.paragraph(sentence.get<std::string>());
+  }
+  out.separate();
+  if (!description.at("conflicts").empty()) {
+    out.paragraph("Add `--field NAME` to see the versions of one field.");
+  } else if (!text_at(description, "remedy").empty()) {
+    out.paragraph(text_at(description, "remedy"), "Remedy: ");
+    out.paragraph("`DGET` returns the values with their context.", "        ");
+  }
+}
+
+std::string replica_state(const Json& placement, const Json& node) {
+  for (const Json& replica : placement.at("replicas")) {
+    if (replica.at("node") == node.at("node")) {
+      return fmt::format("digest {}{}", text_at(replica, "digest"),
+                         text_at(replica, "copy") == "whole" ? "" : ", bootstrapping");
+    }
+  }
+  return text_at(node, "state") == "down" ? "down" : "no answer";
+}
+
+void print_replicas(Output& out, const Json& placement) {
+  Table table({{"REPLICA", Table::Kind::kName},
+               {"ZONE", Table::Kind::kName},
+               {"STATE", Table::Kind::kWord}});
+  for (const Json& node : placement.at("preference_list")) {
+    if (text_at(node, "role") == "primary") {
+      table.add({text_at(node, "node"), text_at(node, "zone"), replica_state(placement, node)});
+    }
+  }
+  const uint64_t partition = number_at(placement, "partition");
+  std::string text = fmt::format("The key belongs to partition {}.", partition);
+  if (number_at(placement, "agree") == 0) {
+    text += fmt::format(
+        " Its replicas differed, which is normal during a write. If this lasts, run `kindred-ctl "
+        "repair {}`.",
+        partition);
+  } else if (placement.at("replicas").size() > 1) {
+    text += " The replicas that answered agree.";
+  }
+  out.paragraph(text);
+  out.table(table);
+}
+
+std::string format_rate(uint64_t per_second) {
+  return per_second == 0 ? "<1" : format_count(per_second);
+}
+
+std::string format_share(uint64_t permille) {
+  return fmt::format("{}.{}%", permille / 10, permille % 10);
+}
+
+std::string key_cell(const Json& entry) {
+  const std::string key = text_at(entry, "key");
+  if (key.size() < number_at(entry, "key_length")) {
+    return key + "...";
+  }
+  return key.empty() || key.find_first_of(" \"") != std::string::npos ? fmt::format("\"{}\"", key)
+                                                                      : key;
+}
+
+Table hot_key_table(const Json& entries) {
+  Table table(
+      {{"KEY", Table::Kind::kName}, {"DB"}, {"REQ/S"}, {"BYTES/S"}, {"SHARE"}, {"PARTITION"}});
+  for (const Json& entry : entries) {
+    table.add({key_cell(entry), cell_at(entry, "db", format_count),
+               cell_at(entry, "requests_per_s", format_rate),
+               cell_at(entry, "bytes_per_s", format_bytes),
+               cell_at(entry, "share_permille", format_share),
+               std::to_string(number_at(entry, "partition"))});
+  }
+  return table;
+}
+
+Table hot_partition_table(const Json& entries) {
+  Table table({{"PARTITION"}, {"REQ/S"}, {"BYTES/S"}, {"SHARE"}, {"NODES", Table::Kind::kName}});
+  for (const Json& entry : entries) {
+    table.add({std::to_string(number_at(entry, "partition")),
+               cell_at(entry, "requests_per_s", format_rate),
+               cell_at(entry, "bytes_per_s", format_bytes),
+               cell_at(entry, "share_permille", format_share), list_at(entry, "nodes")});
+  }
+  return table;
+}
+
+Table large_key_table(const Json& entries) {
+  Table table({{"KEY", Table::Kind::kName},
+               {"DB"},
+               {"TYPE", Table::Kind::kWord},
+               {"SIZE"},
+               {"ELEMENTS"},
+               {"PARTITION"}});
+  for (const Json& entry : entries) {
+    table.add({key_cell(entry), cell_at(entry, "db", format_count), text_at(entry, "type"),
+               cell_at(entry, "bytes", format_bytes), cell_at(entry, "elements", format_count),
+               std::to_string(number_at(entry, "partition"))});
+  }
+  return table;
+}
+
+void print_ranking(Output& out, const TopOptions& options, const Json& entries) {
+  if (options.subject == "large") {
+    out.paragraph(entries.empty() ? "No large keys are known." : "The largest keys:");
+    out.table(large_key_table(entries));
+  } else {
+    out.paragraph(entries.empty() ? "There are no recent requests to show."
+                                  : fmt::format("The hottest {} of the last 30 seconds, by {}:",
+                                                options.subject, options.order));
+    out.table(options.subject == "keys" ? hot_key_table(entries) : hot_partition_table(entries));
+  }
+}
+
 }  // namespace
 
-ExitCode run_status(NodeClient& node, Output& out) {
+Ending run_status(NodeClient& node, Output& out) {
   const auto report = node.call({"RING", "REPORT"});
-  if (!report) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(report);
   const std::string severity = text_at(*report, "severity");
   out.verdict(severity, text_at(*report, "summary"));
   print_problems(out, *report);
@@ -203,11 +353,9 @@ ExitCode run_status(NodeClient& node, Output& out) {
                                                      : ExitCode::kSuccess);
 }
 
-ExitCode run_ring(NodeClient& node, Output& out, bool with_partitions) {
+Ending run_ring(NodeClient& node, Output& out, bool with_partitions) {
   const auto report = node.member_report(with_partitions);
-  if (!report) {
-    return out.fail(node.failure());
-  }
+  KINDRED_TRY(report);
   out.paragraph(
       fmt::format("Cluster {}, epoch {}: {} partitions, N={} R={} W={}, protocol version {}",
                   text_at(*report, "cluster_id"), number_at(*report, "epoch"),
@@ -230,32 +378,77 @@ ExitCode run_ring(NodeClient& node, Output& out, bool with_partitions) {
   return out.finish(*report);
 }
 
-ExitCode run_can_stop(NodeClient& node, Output& out, const std::string& name) {
+Ending run_can_stop(NodeClient& node, Output& out, const std::string& name) {
   constexpr std::string_view kUnsafe = "UNSAFE ";
   std::string member = name;
   // The answer should name the node, and RING CANSTOP does not know client addresses.
   if (name.empty() || name.find(':') != std::string::npos) {
     const auto report = node.member_report();
-    if (!report) {
-      return out.fail(node.failure());
-    }
+    KINDRED_TRY(report);
     const Json* found = find_member(*report, name.empty() ? text_at(*report, "node") : name);
     member = found != nullptr ? text_at(*found, "name") : name;
   }
-  if (node.call_slow({"RING", "CANSTOP", member})) {
+  const Answer verdict = node.call_slow({"RING", "CANSTOP", member});
+  if (verdict) {
     out.paragraph(
         fmt::format("Yes, {} can stop: every partition that it holds keeps its quorum. Run `RING "
                     "DRAIN` on it first, and stop no other node until it is back.",
                     member));
     return out.finish({{"node", member}, {"can_stop", true}, {"reason", ""}});
   }
-  if (!node.failure().message.starts_with(kUnsafe)) {
-    return out.fail(node.failure());
+  if (!verdict.error().message.starts_with(kUnsafe)) {
+    return out.fail(verdict.error());
   }
-  const std::string reason = node.failure().message.substr(kUnsafe.size());
+  const std::string reason = verdict.error().message.substr(kUnsafe.size());
   out.paragraph(fmt::format("No, {}.", reason));
   return out.finish({{"node", member}, {"can_stop", false}, {"reason", reason}},
                     ExitCode::kWarning);
+}
+
+Ending run_explain(NodeClient& node, Output& out, uint64_t database, const std::string& key,
+                   const std::optional<std::string>& field) {
+  node.select(database);
+  // DEXPLAIN comes first, because the quorum read of DINSPECT repairs the replicas.
+  const auto placement = node.call_slow({"DEXPLAIN", key});
+  if (!placement && !node.is_connected()) {
+    return out.fail(placement.error());
+  }
+  const auto description = field ? node.call_slow({"DINSPECT", key, "FIELD", *field})
+                                 : node.call_slow({"DINSPECT", key});
+  Json result = {{"key", key}, {"db", database}};
+  if (description) {
+    print_description(out, *description);
+    result.update(*description);
+  }
+  out.separate();
+  if (placement) {
+    print_replicas(out, *placement);
+  } else if (description) {
+    out.paragraph("The replicas could not be compared: " + placement.error().message);
+  }
+  result["placement"] = placement ? *placement : Json();
+  return description ? out.finish(result) : out.fail(description.error(), result);
+}
+
+Ending run_top(NodeClient& node, Output& out, const TopOptions& options) {
+  const bool is_live = !options.is_once && !out.is_json() && terminal::is_terminal(stdout);
+  const bool ranks_partitions = options.subject == "partitions";
+  const std::string count = std::to_string(options.count);
+  while (true) {
+    const auto entries = options.subject == "large"
+                             ? node.call({"RING", "BIGKEYS", "COUNT", count})
+                             : node.call({"RING", ranks_partitions ? "HOTPARTITIONS" : "HOTKEYS",
+                                          "COUNT", count, "BY", options.order});
+    KINDRED_TRY(entries);
+    if (!is_live) {
+      print_ranking(out, options, *entries);
+      return out.finish({{ranks_partitions ? "partitions" : "keys", *entries}});
+    }
+    out.clear_screen();
+    print_ranking(out, options, *entries);
+    out.paragraph("Press Ctrl-C to quit.");
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+  }
 }
 
 }  // namespace kindred::ctl
