@@ -10,8 +10,8 @@
 #include "server/ctl/node_client.h"
 #include "server/ctl/output.h"
 #include "server/transfer/backup_restore.h"
+#include "server/transfer/copying.h"
 #include "server/transfer/follow/live_import.h"
-#include "server/transfer/rdb_import.h"
 
 namespace kindred::ctl {
 

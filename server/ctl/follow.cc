@@ -182,11 +182,11 @@ Ending run_follow(const transfer::FollowOptions& options, Output& out) {
   std::signal(SIGINT, interrupt_follow);
   std::signal(SIGTERM, interrupt_follow);
   FollowTerminal user(out.is_json());
-  transfer::ImportStatus status([&](const std::string& text) { user.notice(text); });
+  transfer::TransferStatus status([&](const std::string& text) { user.notice(text); });
   transfer::run_live_import(options, user, status);
   const Json result = user.finish();
   if (!status.ok()) {
-    return out.fail({ExitCode::kFailed, status.error(), status.advice()}, result);
+    return out.fail({ExitCode::kFailed, status.result().error(), status.advice()}, result);
   }
   out.paragraph(options.detaches
                     ? "The import has ended. The target keeps the data that it had received."

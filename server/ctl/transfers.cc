@@ -16,11 +16,12 @@
 #include "plugins/lmdb/lmdb_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "server/ctl/node_client.h"
-#include "server/transfer/copying.h"
 
 namespace kindred::ctl {
 
 namespace {
+
+using transfer::RetryingClient;
 
 struct CloseFile {
   void operator()(std::FILE* file) const { std::fclose(file); }
@@ -31,9 +32,8 @@ Failure file_failure(std::string_view action, const std::string& path) {
   return {ExitCode::kFailed, plugins::file_status(action, path, errno).message};
 }
 
-/// Prints the result of a transfer, which has failed unless `error` is empty.
-ExitCode finish_transfer(Output& out, const transfer::Progress& progress,
-                         const std::string& error) {
+/// Prints the totals of a transfer, and its failure if it has one.
+ExitCode finish_transfer(Output& out, const transfer::Progress& progress, const Result<>& outcome) {
   const transfer::Progress::Totals& totals = progress.totals();
   Json result = {{"keys", totals.keys},
                  {"bytes", totals.bytes},
@@ -43,7 +43,7 @@ ExitCode finish_transfer(Output& out, const transfer::Progress& progress,
   for (const auto& [key, reason] : totals.first_failures) {
     result["failures"].push_back({{"key", key}, {"reason", reason}});
   }
-  return error.empty() ? out.finish(result) : out.fail({ExitCode::kFailed, error}, result);
+  return outcome ? out.finish(result) : out.fail({ExitCode::kFailed, outcome.error()}, result);
 }
 
 plugins::Status register_engines(const std::string& plugin, plugins::Registry* engines,
@@ -80,15 +80,16 @@ Ending run_import(const client::Endpoint& target, Output& out, const std::string
     return out.fail({ExitCode::kUsage, "an export cannot be filtered or renamed on import",
                      "Pass --match, --database and --to-database to export instead."});
   }
-  client::Connection connection(target);
-  KINDRED_TRY(check_connection(connection));
   transfer::Progress progress;
+  RetryingClient server(target, RetryingClient::Role::kTarget, progress.status());
+  KINDRED_TRY(check_connection(server.connection()));
   std::error_code ignored;
   const bool can_rewind = std::filesystem::is_regular_file(path, ignored);
   const bool is_done =
-      is_rdb ? transfer::import_rdb(file, can_rewind ? path : "", options, connection, progress)
-             : transfer::import_keys(file, connection, progress);
-  return finish_transfer(out, progress, is_done ? "" : "the import is incomplete");
+      is_rdb ? transfer::import_rdb(file, can_rewind ? path : "", options, server, progress)
+             : transfer::import_keys(file, server, progress);
+  return finish_transfer(out, progress,
+                         is_done ? Result<>() : make_error("the import is incomplete"));
 }
 
 Ending run_export(const client::Endpoint& source, Output& out, const std::string& path,
@@ -96,8 +97,9 @@ Ending run_export(const client::Endpoint& source, Output& out, const std::string
   if (path.empty() && (out.is_json() || ::isatty(STDOUT_FILENO) == 1)) {
     return out.fail({ExitCode::kUsage, "name the file to write, because an export is binary"});
   }
-  client::Connection connection(source);
-  KINDRED_TRY(check_connection(connection));
+  transfer::Progress progress;
+  RetryingClient server(source, RetryingClient::Role::kSource, progress.status());
+  KINDRED_TRY(check_connection(server.connection()));
   struct stat existing {};
   const bool is_direct =
       path.empty() || (::lstat(path.c_str(), &existing) == 0 && !S_ISREG(existing.st_mode));
@@ -107,30 +109,31 @@ Ending run_export(const client::Endpoint& source, Output& out, const std::string
   if (file == nullptr) {
     return out.fail(file_failure("write", written));
   }
-  transfer::Progress progress;
-  if (!transfer::export_keys(connection, keys, file, progress)) {
-    return finish_transfer(out, progress,
-                           is_direct ? "the export is incomplete"
-                                     : "the export is incomplete, and was left in " + written);
+  if (!transfer::export_keys(server, keys, file, progress)) {
+    return finish_transfer(
+        out, progress,
+        make_error(is_direct ? "the export is incomplete"
+                             : "the export is incomplete, and was left in " + written));
   }
   if (!is_direct &&
       (::fsync(::fileno(file)) != 0 || std::rename(written.c_str(), path.c_str()) != 0)) {
     return out.fail(file_failure("write", path));
   }
-  return finish_transfer(out, progress, "");
+  return finish_transfer(out, progress, {});
 }
 
 Ending run_copy(const client::Endpoint& source, const client::Endpoint& target, Output& out,
                 const transfer::Selection& keys) {
-  client::Connection from(source);
-  client::Connection to(target);
+  transfer::Progress progress;
+  RetryingClient from(source, RetryingClient::Role::kSource, progress.status());
+  RetryingClient to(target, RetryingClient::Role::kTarget, progress.status());
   constexpr char kAdvice[] =
       "`kindred-ctl copy --help` explains how to name both servers and their passwords.";
-  KINDRED_TRY(check_connection(from, kAdvice));
-  KINDRED_TRY(check_connection(to, kAdvice));
-  transfer::Progress progress;
+  KINDRED_TRY(check_connection(from.connection(), kAdvice));
+  KINDRED_TRY(check_connection(to.connection(), kAdvice));
   const bool is_done = transfer::copy_keys(from, keys, to, progress);
-  return finish_transfer(out, progress, is_done ? "" : "the copy is incomplete");
+  return finish_transfer(out, progress,
+                         is_done ? Result<>() : make_error("the copy is incomplete"));
 }
 
 Ending run_restore(const client::Endpoint& target, Output& out,
@@ -142,8 +145,8 @@ Ending run_restore(const client::Endpoint& target, Output& out,
     return out.fail({ExitCode::kFailed, status.text()});
   }
   transfer::Progress progress;
-  const std::string error = transfer::restore_backup(options, engines, target, progress);
-  return finish_transfer(out, progress, error);
+  const Result<> restored = transfer::restore_backup(options, engines, target, progress);
+  return finish_transfer(out, progress, restored);
 }
 
 }  // namespace kindred::ctl

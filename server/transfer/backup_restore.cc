@@ -1,101 +1,238 @@
 #include "server/transfer/backup_restore.h"
 
-#include <cstdio>
+#include <algorithm>
+#include <cstdint>
+#include <iterator>
 #include <map>
-#include <optional>
+#include <memory>
+#include <sstream>
+#include <string_view>
+#include <unordered_set>
 
-#include "protocol/resp/glob.h"
+#include "protocol/rdb/payload.h"
+#include "protocol/resp/number.h"
+#include "replication/catalog/catalog.h"
+#include "replication/causal/field_ttl.h"
+#include "replication/causal/state.h"
+#include "replication/keyspace/keyspace_parser.h"
+#include "replication/types/collections/contents.h"
+#include "replication/types/data_type.h"
+#include "replication/types/string/chunks.h"
+#include "replication/types/zset/sorted_set.h"
 #include "server/restore/backup_set.h"
 #include "server/restore/merged_keys.h"
 #include "server/transfer/command_sender.h"
-#include "server/transfer/restore_target.h"
-#include "server/transfer/state_commands.h"
+#include "server/transfer/retrying_client.h"
 
 namespace kindred::transfer {
+
 namespace {
 
-void report_step(const std::string& line) {
-  std::fprintf(stderr, "%s\n", terminal::printable(line).c_str());
-}
-
-/// Sends commands over one connection for each database. The keys of all databases are interleaved
-/// in a backup, and a SELECT would empty the pipeline.
-class DatabaseSenders {
- public:
-  DatabaseSenders(const client::Endpoint& target, Progress& progress)
-      : target_(target), progress_(progress) {}
-
-  /// Returns false if a connection has failed.
-  bool send(uint64_t database, Command command) {
-    Channel& channel = channels_[database];
-    if (channel.connection == nullptr) {
-      channel.connection = std::make_unique<client::Connection>(target_);
-      channel.sender.emplace(*channel.connection, progress_, CommandSender::Retries::kYes);
-    }
-    return check(channel, channel.sender->send({"SELECT", std::to_string(database)}) &&
-                              channel.sender->send(std::move(command)));
-  }
-
-  /// Waits for all replies. Returns the failure of a connection, or an empty string.
-  std::string finish() {
-    for (auto& [database, channel] : channels_) {
-      check(channel, !error_.empty() || channel.sender->finish());
-    }
-    return error_;
-  }
-
- private:
-  struct Channel {
-    std::unique_ptr<client::Connection> connection;
-    std::optional<CommandSender> sender;
-  };
-
-  bool check(const Channel& channel, bool is_connected) {
-    if (!is_connected) {
-      error_ = "could not send to the target: " + channel.connection->error();
-    }
-    return is_connected;
-  }
-
-  const client::Endpoint& target_;
-  Progress& progress_;
-  std::map<uint64_t, Channel> channels_;
-  std::string error_;
+struct RecreateOptions {
+  uint64_t now_ms = 0;           // What has expired by this Unix time is left out.
+  bool keeps_existing = false;   // Whether the command fails with BUSYKEY if the key exists.
+  bool has_default_ttl = false;  // Whether the key's keyspace gives new keys a TTL.
 };
 
-/// The steps of a restore. Each returns an error message, or an empty string on success. They do
-/// not share a connection, because the target may close one that is idle.
+/// Runs several commands on one key, for what RESTORE alone cannot express. After the first
+/// argument, each command is given as its number of words, its name and the words after the key.
+constexpr char kRecreateScript[] = R"(
+if ARGV[1] == 'keep' and redis.call('EXISTS', KEYS[1]) == 1 then
+  return redis.error_reply('BUSYKEY Target key name already exists.')
+end
+redis.call('DEL', KEYS[1])
+local at = 2
+while at <= #ARGV do
+  local last = at + tonumber(ARGV[at])
+  redis.call(ARGV[at + 1], KEYS[1], unpack(ARGV, at + 2, last))
+  at = last + 1
+end)";
+
+Command script_command(std::string_view name, std::vector<Command> steps,
+                       const RecreateOptions& options) {
+  Command command = {"EVAL", kRecreateScript, "1", std::string(name),
+                     options.keeps_existing ? "keep" : "replace"};
+  for (Command& step : steps) {
+    command.push_back(std::to_string(step.size()));
+    std::ranges::move(step, std::back_inserter(command));
+  }
+  return command;
+}
+
+/// Returns a command that restores a DUMP payload and then runs `steps`.
+Command payload_command(std::string_view name, std::string payload, uint64_t expire_at_ms,
+                        std::vector<Command> steps, const RecreateOptions& options) {
+  if (steps.empty() && (expire_at_ms != 0 || !options.has_default_ttl)) {
+    Command command = {"RESTORE", std::string(name), std::to_string(expire_at_ms), "", "ABSTTL"};
+    command[3] = std::move(payload);
+    if (!options.keeps_existing) {
+      command.emplace_back("REPLACE");
+    }
+    return command;
+  }
+  steps.insert(steps.begin(), {"RESTORE", "0", std::move(payload)});
+  steps.push_back(expire_at_ms == 0 ? Command{"PERSIST"}
+                                    : Command{"PEXPIREAT", std::to_string(expire_at_ms)});
+  return script_command(name, std::move(steps), options);
+}
+
+/// Leaves only the oldest version of each field in `state`. Returns the steps that add the others
+/// in their order, so that the same version remains the newest.
+std::vector<Command> take_field_siblings(const types::DataType& type, State* state,
+                                         uint64_t now_ms) {
+  std::vector<Command> steps;
+  if (!type.traits().has_fields || !type.traits().has_values) {
+    return steps;
+  }
+  const ExpiryTimes expiry(*state);
+  const ResolvedFields ttls(*state);
+  std::unordered_set<std::string_view> seen;
+  Siblings oldest;
+  for (const Sibling& sibling : state->siblings) {
+    if (is_ttl_record(sibling) && ttls.expire_at_ms(field_name_of(sibling)) != 0) {
+      oldest.push_back(sibling);
+    }
+    if (sibling.type != type.tag() || !expiry.is_alive(sibling, now_ms)) {
+      continue;
+    }
+    const types::Element element = type.decode(sibling);
+    if (seen.insert(element.name).second) {
+      oldest.push_back(sibling);
+    } else {
+      steps.push_back({"DPUT", "",
+                       type.traits().has_scores
+                           ? resp::format_double(types::score_of(element.value))
+                           : std::string(element.value),
+                       "FIELD", std::string(element.name)});
+      if (const uint64_t at_ms = expiry.field_expiry_ms(sibling); at_ms != 0) {
+        steps.push_back(
+            {"HPEXPIREAT", std::to_string(at_ms), "FIELDS", "1", std::string(element.name)});
+      }
+    }
+  }
+  state->siblings = std::move(oldest);
+  return steps;
+}
+
+Command collection_command(std::string_view name, const Sibling& shown, State state,
+                           const RecreateOptions& options) {
+  const types::DataType& type = types::data_type(shown.type);
+  std::vector<Command> steps = take_field_siblings(type, &state, options.now_ms);
+  types::Key key(state, options.now_ms);
+  const Value contents = types::contents_of(key);
+  return payload_command(name, rdb::encode_payload(shown.type, contents.bytes()),
+                         shown.expire_at_ms, std::move(steps), options);
+}
+
+/// Returns a command that recreates a key with its siblings and expiry times, or an empty command
+/// if the key is deleted or has expired. The command is atomic and safe to repeat.
+Command recreate_command(std::string_view name, const State& state,
+                         const RecreateOptions& options) {
+  if (has_lost_version(state)) {
+    // The target refuses this type, so the key is reported as failed instead of restored in part.
+    return payload_command(name, rdb::encode_payload(kTypeLost, {}), 0, {}, options);
+  }
+  if (types::shows_chunks(state, options.now_ms)) {
+    return recreate_command(name, types::join_chunks(state), options);
+  }
+  if (const std::optional<Sibling> shown = types::collection_of(state, options.now_ms)) {
+    return collection_command(name, *shown, state, options);
+  }
+  Siblings live;
+  std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(live),
+               [&options](const Sibling& sibling) {
+                 return sibling.type == kTypeString && !sibling.expired(options.now_ms);
+               });
+  if (live.empty()) {
+    return {};
+  }
+  if (live.size() == 1) {
+    return payload_command(name, rdb::encode_payload(kTypeString, live[0].value.bytes()),
+                           live[0].expire_at_ms, {}, options);
+  }
+  std::vector<Command> steps;
+  bool any_expires = false;
+  for (const Sibling& sibling : live) {
+    steps.push_back({"DPUT", "", std::string(sibling.value.bytes())});
+    if (sibling.expire_at_ms != 0) {
+      steps.back().insert(steps.back().end(), {"PXAT", std::to_string(sibling.expire_at_ms)});
+      any_expires = true;
+    }
+  }
+  if (options.has_default_ttl && !any_expires) {
+    steps.push_back({"PERSIST"});
+  }
+  return script_command(name, std::move(steps), options);
+}
+
+/// While a restore into an empty cluster is unfinished, this key in that cluster names the backup.
+constexpr char kUnfinishedRestoreKey[] = "kindred:unfinished-restore";
+
+Command with_words(Command command, const std::string& text) {
+  std::istringstream words(text);
+  for (std::string word; words >> word;) {
+    command.push_back(word);
+  }
+  return command;
+}
+
+// DBSIZE would be cheaper, but it counts one replica of each partition, which may lag.
+bool has_keys(RetryingClient& target) {
+  bool found = false;
+  for (unsigned database = 0; database < kDatabases && !found; ++database) {
+    // ERR means that the target has no more databases. The scan reports any other error.
+    if (const Result<> selected = target.select(std::to_string(database));
+        !selected && selected.error().starts_with("ERR")) {
+      break;
+    }
+    target.scan(database, [&](const std::vector<std::string>& keys) {
+      found = !keys.empty();
+      return !found;
+    });
+  }
+  return found;
+}
+
+/// The steps of a restore. They do not share a connection, because the target may close one that is
+/// idle.
 class BackupRestore {
  public:
-  BackupRestore(const RestoreOptions& options, const client::Endpoint& endpoint)
-      : options_(options), endpoint_(endpoint) {}
+  BackupRestore(const RestoreOptions& options, const client::Endpoint& endpoint, Progress& progress)
+      : options_(options), endpoint_(endpoint), progress_(progress), status_(progress.status()) {}
 
   /// Checks the target and the backup without writing to either.
-  std::string prepare(const plugins::Registry& engines) {
+  Result<> prepare(const plugins::Registry& engines) {
     auto parts = restore::find_parts(options_.paths);
-    if (!parts) {
-      return parts.error();
-    }
+    KINDRED_TRY(parts);
     parts_ = std::move(*parts);
-    if (std::string error = check_target(); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(check_target());
+    const auto report = [this](const std::string& line) { status_.notice(line); };
     auto opened = restore::BackupSet::open(
-        parts_, engines, {options_.work_directory, options_.is_unchecked, report_step});
-    if (!opened) {
-      return opened.error();
-    }
+        parts_, engines, {options_.work_directory, options_.is_unchecked, report});
+    KINDRED_TRY(opened);
     backup_ = std::move(*opened);
-    return "";
+    return {};
   }
 
-  std::string write(Progress& progress) {
-    std::string error = write_settings();
-    error = error.empty() ? write_keys(progress) : error;
-    return error.empty() ? finish() : error;
+  Result<> write() {
+    KINDRED_TRY(write_settings());
+    KINDRED_TRY(write_keys());
+    return finish();
   }
 
  private:
+  /// Each database has its own connection. The keys of all databases are interleaved in a backup,
+  /// and a SELECT would empty the pipeline.
+  struct DatabaseSender {
+    DatabaseSender(const client::Endpoint& endpoint, Progress& progress)
+        : target(endpoint, RetryingClient::Role::kTarget, progress.status()),
+          sender(target, progress, CommandSender::Retries::kYes) {}
+
+    RetryingClient target;
+    CommandSender sender;
+  };
+
+  RetryingClient connect() { return {endpoint_, RetryingClient::Role::kTarget, status_}; }
   bool keeps_existing() const { return options_.existing == ExistingKeys::kKeep; }
 
   std::string backup_identity() const {
@@ -104,51 +241,92 @@ class BackupRestore {
            (part.manifest ? membership::id_text(part.backup_id()) : options_.paths.front());
   }
 
-  std::string check_target() {
-    RestoreTarget target(endpoint_);
+  Result<> check_target() {
+    RetryingClient target = connect();
     // This waits for a starting node, which does not report its cluster yet.
-    const bool is_rerun = target.unfinished_restore() == backup_identity();
-    is_source_ = target.is_cluster(parts_.front().cluster);
+    const bool is_rerun = target.call({"GET", kUnfinishedRestoreKey}).text == backup_identity();
+    const std::string cluster = info_field(target.call({"INFO", "kindred"}).text, "cluster_id");
+    is_source_ = !cluster.empty() && cluster.starts_with(parts_.front().cluster);
     if (is_source_ && !options_.allows_source_cluster) {
-      return "the target is the cluster that was backed up: name a node of a new cluster, or add "
-             "--same-cluster if this is intended";
+      status_.fail(
+          "the target is the cluster that was backed up: name a node of a new cluster, or add "
+          "--same-cluster if this is intended");
+    } else if (options_.existing == ExistingKeys::kRefuse && !is_rerun && has_keys(target)) {
+      status_.fail(
+          "the target is not empty: restore into an empty cluster, or add --existing keep or "
+          "--existing replace to decide about the keys that are in both");
     }
-    if (options_.existing == ExistingKeys::kRefuse && !is_rerun && target.has_keys() &&
-        target.error().empty()) {
-      return "the target is not empty: restore into an empty cluster, or add --existing keep or "
-             "--existing replace to decide about the keys that are in both";
-    }
-    return target.error();
+    return status_.result();
   }
 
-  std::string write_settings() {
-    RestoreTarget target(endpoint_);
+  Result<> write_settings() {
+    RetryingClient target = connect();
     if (options_.existing == ExistingKeys::kRefuse) {
-      target.mark_unfinished(backup_identity());
+      target.call({"SET", kUnfinishedRestoreKey, backup_identity()});
     }
     if (!options_.keys.is_partial()) {
-      report_step("restoring keyspaces, scripts and functions");
-      target.add_keyspaces(backup_->config(), keeps_existing());
-      target.add_catalog(backup_->merged_catalog(), keeps_existing());
+      status_.notice("restoring keyspaces, scripts and functions");
+      add_keyspaces(target);
+      add_catalog(target, backup_->merged_catalog());
     }
-    now_ms_ = target.now_ms();
-    return target.error();
+    now_ms_ = time_ms(target.call({"TIME"}));
+    return status_.result();
   }
 
-  std::string write_keys(Progress& progress) {
-    report_step("restoring keys");
+  void add_keyspaces(RetryingClient& target) {
+    const membership::ClusterConfig& config = backup_->config();
+    // A keyspace can inherit its N from a wider pattern, which must therefore be set first.
+    Keyspaces keyspaces = config.keyspaces;
+    std::ranges::stable_sort(keyspaces, {}, [](const Keyspace& keyspace) {
+      return std::pair(!keyspace.pattern.ends_with('*'), keyspace.pattern.size());
+    });
+    for (Keyspace& keyspace : keyspaces) {
+      std::string& site = keyspace.leader_datacenter;
+      if (!site.empty() && target.call({"INFO", "datacenters"}).text.find(":name=" + site + ",") ==
+                               std::string::npos) {
+        site.clear();
+      }
+      const std::string pattern(key_name(keyspace.pattern));
+      const uint64_t database = config.database(database_of(keyspace.pattern)).number;
+      if (!keeps_existing() || target.call({"KEYSPACE", "GET", pattern}, database).is_null()) {
+        target.call(with_words({"KEYSPACE", "SET", pattern},
+                               keyspace_text(keyspace).substr(pattern.size())),
+                    database);
+      }
+    }
+  }
+
+  void add_catalog(RetryingClient& target, const catalog::Catalog& saved) {
+    for (const catalog::CatalogKind kind : catalog::kCatalogKinds) {
+      for (const auto& [name, entry] : saved.section(kind).contents.entries) {
+        if (entry.is_deleted) {
+          continue;
+        }
+        Command load = {kind == catalog::CatalogKind::kScripts ? "SCRIPT" : "FUNCTION", "LOAD"};
+        if (kind != catalog::CatalogKind::kScripts && !keeps_existing()) {
+          load.emplace_back("REPLACE");
+        }
+        load.push_back(entry.source->body);
+        if (const resp::Reply reply = target.ask(load);
+            reply.is_error() && !(keeps_existing() && reply.text.ends_with("already exists"))) {
+          target.fail(load, reply);
+        }
+      }
+    }
+  }
+
+  Result<> write_keys() {
+    status_.notice("restoring keys");
     const membership::ClusterConfig& config = backup_->config();
     const Selection& wanted = options_.keys;
-    progress.start(0);
-    DatabaseSenders senders(endpoint_, progress);
+    progress_.start(0);
+    std::map<uint64_t, DatabaseSender> senders;
     uint64_t sent = 0;
     restore::MergedKeys keys(backup_->checkpoints(), config);
     const Result<> merged = keys.for_each([&](const KeyRef& key, const State& state) {
       const uint64_t database = config.database(database_of(key.key)).number;
       const std::string_view name = key_name(key.key);
-      if (database != wanted.database.value_or(database) ||
-          (wanted.pattern != "*" && !resp::glob_match(wanted.pattern, name)) ||
-          RestoreTarget::is_marker(database, name)) {
+      if (!wanted.contains(database, name) || (database == 0 && name == kUnfinishedRestoreKey)) {
         return true;
       }
       const Keyspace* keyspace = find_keyspace(config.keyspaces, key.key);
@@ -157,31 +335,50 @@ class BackupRestore {
       if (command.empty()) {
         return true;
       }
-      progress.expect(++sent * kSlotCount / (key.slot + 1U));
-      return senders.send(wanted.to_database.value_or(database), std::move(command));
+      progress_.expect(++sent * kSlotCount / (key.slot + 1U));
+      const uint64_t to = wanted.to_database.value_or(database);
+      CommandSender& sender = senders.try_emplace(to, endpoint_, progress_).first->second.sender;
+      return sender.send(wanted.select_for(database)) && sender.send(std::move(command));
     });
-    const std::string error = merged ? senders.finish() : merged.error();
-    progress.finish();
-    return error.empty() && progress.failures() != 0 ? "the target refused some keys" : error;
+    if (!merged) {
+      status_.fail(merged.error());
+    }
+    for (auto& [database, channel] : senders) {
+      if (status_.ok()) {
+        channel.sender.finish();
+      }
+    }
+    if (!progress_.finish()) {
+      status_.fail("the target refused some keys");
+    }
+    return status_.result();
   }
 
-  std::string finish() {
-    RestoreTarget target(endpoint_);
+  Result<> finish() {
+    RetryingClient target = connect();
     // The cluster that was backed up may have deleted a user on purpose since then.
     const bool adds_users = !options_.keys.is_partial() && !is_source_;
     for (const membership::CommittedUser& user : backup_->config().users) {
-      if (adds_users && !user.rules.empty() && !target.add_user(user) && target.error().empty()) {
-        report_step("warning: the user '" + user.name +
-                    "' exists in the target, so its passwords and permissions were not restored: "
-                    "check them with ACL GETUSER");
+      if (!adds_users || user.rules.empty()) {
+        continue;
+      }
+      if (target.call({"ACL", "GETUSER", user.name}).is_null()) {
+        target.call(with_words({"ACL", "SETUSER", user.name, "reset"}, user.rules));
+      } else if (status_.ok()) {
+        status_.notice(
+            "warning: the user '" + user.name +
+            "' exists in the target, so its passwords and permissions were not restored: "
+            "check them with ACL GETUSER");
       }
     }
-    target.mark_finished();
-    return target.error();
+    target.call({"DEL", kUnfinishedRestoreKey});
+    return status_.result();
   }
 
   const RestoreOptions& options_;
   const client::Endpoint& endpoint_;
+  Progress& progress_;
+  TransferStatus& status_;
   std::vector<restore::Part> parts_;
   std::unique_ptr<restore::BackupSet> backup_;
   bool is_source_ = false;
@@ -190,17 +387,18 @@ class BackupRestore {
 
 }  // namespace
 
-std::string restore_backup(const RestoreOptions& options, const plugins::Registry& engines,
-                           const client::Endpoint& target, Progress& progress) {
-  BackupRestore steps(options, target);
-  if (const std::string error = steps.prepare(engines); !error.empty()) {
-    return error + "\nnothing was restored";
+Result<> restore_backup(const RestoreOptions& options, const plugins::Registry& engines,
+                        const client::Endpoint& target, Progress& progress) {
+  BackupRestore steps(options, target, progress);
+  if (const Result<> prepared = steps.prepare(engines); !prepared) {
+    return make_error(prepared.error() + "\nnothing was restored");
   }
-  const std::string error = steps.write(progress);
-  return error.empty()
-             ? ""
-             : error +
-                   "\nthe restore is unfinished: remove the cause and run the same command again";
+  if (const Result<> written = steps.write(); !written) {
+    return make_error(
+        written.error() +
+        "\nthe restore is unfinished: remove the cause and run the same command again");
+  }
+  return {};
 }
 
 }  // namespace kindred::transfer

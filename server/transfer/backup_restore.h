@@ -5,8 +5,7 @@
 #include <vector>
 
 #include "plugins/api/registry.h"
-#include "server/client/connection.h"
-#include "server/transfer/key_stream.h"
+#include "server/transfer/copying.h"
 
 namespace kindred::transfer {
 
@@ -27,9 +26,8 @@ struct RestoreOptions {
 
 /// Loads a backup into the running cluster of which `target` is a node (docs/design/tools.md).
 /// Nothing is written until the whole backup has been verified. The call blocks and prints its
-/// progress to stderr. It returns an error message, or an empty string on success.
-[[nodiscard]] std::string restore_backup(const RestoreOptions& options,
-                                         const plugins::Registry& engines,
-                                         const client::Endpoint& target, Progress& progress);
+/// progress to stderr.
+Result<> restore_backup(const RestoreOptions& options, const plugins::Registry& engines,
+                        const client::Endpoint& target, Progress& progress);
 
 }  // namespace kindred::transfer

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <cstdlib>
 #include <numeric>
 #include <thread>
 #include <utility>
@@ -29,28 +28,12 @@ bool makes_string(const std::vector<std::string>& words) {
 
 }  // namespace
 
-uint64_t max_bulk_length(const resp::Reply* reply) {
-  constexpr uint64_t kRedisDefault = 512ULL << 20;
-  const bool is_known =
-      reply != nullptr && reply->type == resp::ReplyType::kArray && reply->elements.size() == 2;
-  const uint64_t limit = is_known ? std::strtoull(reply->elements[1].text.c_str(), nullptr, 10) : 0;
-  return limit != 0 ? limit : kRedisDefault;
-}
-
-bool is_transient_error(std::string_view error) {
-  constexpr std::string_view kErrors[] = {"TRYAGAIN ",   "NOREPLICAS ",   "NOQUORUM ",
-                                          "LOADING ",    "BUSY ",         "CLUSTERDOWN ",
-                                          "MASTERDOWN ", "NOMASTERLINK ", "NOMAJORITY "};
-  return std::ranges::any_of(kErrors,
-                             [error](std::string_view known) { return error.starts_with(known); });
-}
-
-CommandSender::CommandSender(client::Connection& target, Progress& progress, Retries retries,
-                             Bookmark::ResumePoint resume_point)
+CommandSender::CommandSender(RetryingClient& target, Progress& progress, Retries retries,
+                             ResumePoint resume_point)
     : target_(target),
       progress_(progress),
       retries_(retries),
-      word_bytes_max_(max_bulk_length(target.call({"CONFIG", "GET", "proto-max-bulk-len"}).get())),
+      word_bytes_max_(target.max_bulk_length()),
       next_position_(resume_point.position),
       left_over_(std::move(resume_point.left_over)) {}
 
@@ -65,13 +48,18 @@ bool CommandSender::select(const std::string& database) {
   if (std::exchange(database_, database) == database) {
     return true;
   }
-  const client::Reply reply = finish() ? target_.call({"SELECT", database}) : nullptr;
-  const bool is_refused = reply != nullptr && reply->is_error();
-  database_error_ = is_refused ? "database " + database + ": " + reply->text : "";
-  return reply != nullptr;
+  if (!finish()) {
+    return false;
+  }
+  const Result<> selected = target_.select(database);
+  database_error_ = selected ? "" : "database " + database + ": " + selected.error();
+  return target_.status().ok();
 }
 
 bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
+  if (!target_.status().ok()) {
+    return false;
+  }
   if (words.size() == 2 && words[0] == "SELECT") {
     return select(words[1]);
   }
@@ -119,7 +107,7 @@ bool CommandSender::drain_if_full() {
 }
 
 void CommandSender::send(Command command) {
-  target_.append({command.words.begin(), command.words.end()});
+  target_.connection().append({command.words.begin(), command.words.end()});
   ++command.attempts;
   bytes_ += command.bytes;
   in_flight_.push_back(std::move(command));
@@ -173,8 +161,8 @@ bool CommandSender::finish() {
   return false;
 }
 
-Bookmark::ResumePoint CommandSender::resume_point() const {
-  Bookmark::ResumePoint resume_point{next_position_, left_over_};
+ResumePoint CommandSender::resume_point() const {
+  ResumePoint resume_point{next_position_, left_over_};
   for (const auto* queue : {&gathered_[0], &gathered_[1], &in_flight_, &retry_queue_}) {
     for (const Command& command : *queue) {
       resume_point.left_over.insert(command.position);

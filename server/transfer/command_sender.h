@@ -9,18 +9,17 @@
 #include <string_view>
 #include <vector>
 
-#include "server/client/connection.h"
-#include "server/transfer/bookmark.h"
 #include "server/transfer/progress.h"
+#include "server/transfer/retrying_client.h"
 
 namespace kindred::transfer {
 
-/// Returns true for error replies that are caused by overload or unavailable nodes.
-bool is_transient_error(std::string_view error);
-
-/// Returns the limit in a reply to CONFIG GET proto-max-bulk-len, or the default if the reply is
-/// null or an error. Sending a longer argument would close the connection.
-uint64_t max_bulk_length(const resp::Reply* reply);
+/// The progress of an import from a file.
+struct ResumePoint {
+  /// All keys before this file offset have been imported, except those in `left_over`.
+  uint64_t position = 0;
+  std::set<uint64_t> left_over;  // The offsets of keys that failed or are unacknowledged.
+};
 
 /// Pipelines commands to the target server, with limits on the commands and bytes in flight. Each
 /// success or failure is reported to Progress. Commands that restore strings and collections are
@@ -32,18 +31,18 @@ class CommandSender {
   enum class Retries : uint8_t { kNo, kYes };
 
   /// `resume_point` is the saved progress if an import is being resumed.
-  CommandSender(client::Connection& target, Progress& progress, Retries retries,
-                Bookmark::ResumePoint resume_point = {});
+  CommandSender(RetryingClient& target, Progress& progress, Retries retries,
+                ResumePoint resume_point = {});
 
   /// Queues a command that came from file offset `position`. If the target rejected the last
-  /// SELECT, the command is recorded as failed and is not sent. Returns false if the connection
-  /// fails.
-  [[nodiscard]] bool send(std::vector<std::string> words, uint64_t position = 0);
+  /// SELECT, the command is recorded as failed and is not sent. Returns false if the transfer has
+  /// failed.
+  bool send(std::vector<std::string> words, uint64_t position = 0);
   /// Sends all queued commands and waits for their replies, including retries.
-  [[nodiscard]] bool finish();
+  bool finish();
 
   /// Returns the progress to save for resuming, including failed and unacknowledged commands.
-  Bookmark::ResumePoint resume_point() const;
+  ResumePoint resume_point() const;
 
  private:
   struct Command {
@@ -60,7 +59,7 @@ class CommandSender {
   bool drain_if_full();
   bool drain(size_t commands_left, size_t bytes_left);
 
-  client::Connection& target_;
+  RetryingClient& target_;
   Progress& progress_;
   Retries retries_;
   /// The unsent commands for strings (index 0) and other types (index 1).

@@ -39,7 +39,15 @@ void Progress::failed(std::string_view key, std::string_view why) {
   show();
 }
 
-void Progress::finish() {
+void Progress::print(const std::string& line) {
+  bar_.erase();
+  std::fprintf(stderr, "%s\n", terminal::printable(line).c_str());
+}
+
+bool Progress::finish() {
+  if (!status_.ok()) {
+    failed(status_.result().error());
+  }
   bar_.erase();
   std::string text = fmt::format("done: {} keys, {}, {:.0f} keys/s, {} failed\n", totals_.keys,
                                  terminal::format_bytes(totals_.bytes),
@@ -55,6 +63,7 @@ void Progress::finish() {
     text += fmt::format("failed: {} more\n", totals_.failed - kReasonsMax);
   }
   std::fputs(text.c_str(), stderr);
+  return totals_.failed == 0;
 }
 
 double Progress::elapsed_s() const {

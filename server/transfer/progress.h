@@ -2,13 +2,44 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "server/terminal/terminal.h"
 
 namespace kindred::transfer {
+
+/// Holds the error that stops a transfer. Once it is set, the classes of this module send nothing
+/// more and return empty results. Not thread-safe.
+class TransferStatus {
+ public:
+  using Notify = std::function<void(const std::string&)>;
+
+  explicit TransferStatus(Notify notify) : notify_(std::move(notify)) {}
+
+  /// Records an error and what the user can do about it, unless there is an earlier error.
+  void fail(const std::string& error, const std::string& advice = "") {
+    if (ok()) {
+      result_ = make_error(error);
+      advice_ = advice;
+    }
+  }
+  /// Shows a sentence to the user.
+  void notice(const std::string& text) const { notify_(text); }
+
+  bool ok() const { return result_.has_value(); }
+  const Result<>& result() const { return result_; }
+  const std::string& advice() const { return advice_; }
+
+ private:
+  Notify notify_;
+  Result<> result_;
+  std::string advice_;
+};
 
 /// Counts the keys of a transfer, shows its progress on stderr, and lists the failed keys at the
 /// end.
@@ -35,20 +66,23 @@ class Progress {
   void failed(std::string_view key, std::string_view why);
   /// Records a failure that does not concern a particular key.
   void failed(std::string_view why) { failed({}, why); }
-  /// Prints the final totals and the failures.
-  void finish();
+  /// Prints the final totals and the failures, including that of status(). Returns true if there
+  /// were none.
+  bool finish();
 
-  uint64_t failures() const { return totals_.failed; }
+  TransferStatus& status() { return status_; }
   const Totals& totals() const { return totals_; }
 
  private:
   void show();
+  void print(const std::string& line);
   double elapsed_s() const;
 
   std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
   uint64_t expected_ = 0;
   Totals totals_;
   terminal::ProgressBar bar_;
+  TransferStatus status_{[this](const std::string& line) { print(line); }};
 };
 
 }  // namespace kindred::transfer

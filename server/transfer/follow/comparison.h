@@ -31,7 +31,6 @@ using CatchUp = std::function<bool(const StreamPosition&)>;
 /// gets the number of keys so far. Returns nullopt if `catch_up` or the import fails.
 std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTarget& target,
                                                 const CatchUp& catch_up,
-                                                const std::function<void(uint64_t)>& on_progress,
-                                                const ImportStatus& status);
+                                                const std::function<void(uint64_t)>& on_progress);
 
 }  // namespace kindred::transfer

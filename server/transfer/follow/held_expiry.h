@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "server/transfer/follow/retrying_client.h"
+#include "server/transfer/retrying_client.h"
 
 // During a live import, only the source may expire data: a command that renews a key can reach the
 // target after the key's old expiry time. Expiry times are therefore *held*, which moves them far

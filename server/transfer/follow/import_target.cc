@@ -4,7 +4,6 @@
 #include <cstdlib>
 
 #include "protocol/resp/ascii.h"
-#include "server/transfer/command_sender.h"
 #include "server/transfer/follow/held_expiry.h"
 
 namespace kindred::transfer {
@@ -51,15 +50,13 @@ std::map<std::string, std::string> libraries_in(const resp::Reply& list) {
   return libraries;
 }
 
-ImportTarget::ImportTarget(RetryingClient& server, const std::string& key, bool overwrites,
-                           ImportStatus& status)
+ImportTarget::ImportTarget(RetryingClient& server, const std::string& key, bool overwrites)
     : server_(server),
-      status_(status),
+      status_(server.status()),
       overwrites_(overwrites),
-      store_(server, key, status),
+      store_(server, key),
       slots_(checkpoint().slots),
-      word_bytes_max_(max_bulk_length(
-          &server.repeat(0, {Command{"CONFIG", "GET", "proto-max-bulk-len"}}).front())) {}
+      word_bytes_max_(server.max_bulk_length()) {}
 
 void ImportTarget::set_source(const std::string& address, const std::string& slots) {
   Checkpoint next = checkpoint();
@@ -200,7 +197,7 @@ void ImportTarget::apply_function_change(const Change& change) {
     }
     words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
   }
-  const resp::Reply reply = server_.repeat(0, {words}).front();
+  const resp::Reply reply = server_.ask(words);
   if (reply.is_error() && reply.text != "ERR Library not found") {
     report_rejection(change, reply.text, status_);
   }

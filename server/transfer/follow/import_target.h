@@ -7,8 +7,7 @@
 #include <span>
 #include <string>
 
-#include "server/transfer/follow/checkpoint_store.h"
-#include "server/transfer/follow/source_info.h"
+#include "server/transfer/follow/checkpoint.h"
 
 namespace kindred::transfer {
 
@@ -22,8 +21,7 @@ class ImportTarget {
  public:
   /// Takes over the import whose checkpoint is in `key`, or starts one. With `overwrites`, it
   /// deletes the keys that are in its way instead of stopping.
-  ImportTarget(RetryingClient& server, const std::string& key, bool overwrites,
-               ImportStatus& status);
+  ImportTarget(RetryingClient& server, const std::string& key, bool overwrites);
 
   const Checkpoint& checkpoint() const { return store_.checkpoint(); }
   RetryingClient& server() { return server_; }
@@ -53,7 +51,7 @@ class ImportTarget {
   void delete_libraries();
 
   RetryingClient& server_;
-  ImportStatus& status_;
+  TransferStatus& status_;
   const bool overwrites_;
   CheckpointStore store_;
   SourceSlots slots_;

@@ -7,7 +7,7 @@
 
 #include "server/client/endpoint.h"
 #include "server/transfer/follow/comparison.h"
-#include "server/transfer/follow/import_status.h"
+#include "server/transfer/progress.h"
 
 // Imports a running Redis or Valkey by acting as its replica. See docs/design/tools.md.
 
@@ -53,6 +53,6 @@ class FollowOperator {
 
 /// Runs or resumes an import until it has finished, or `status` holds an error. The process may be
 /// killed at any time.
-void run_live_import(const FollowOptions& options, FollowOperator& user, ImportStatus& status);
+void run_live_import(const FollowOptions& options, FollowOperator& user, TransferStatus& status);
 
 }  // namespace kindred::transfer

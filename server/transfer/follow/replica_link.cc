@@ -1,12 +1,119 @@
 #include "server/transfer/follow/replica_link.h"
 
-#include <algorithm>
-#include <sstream>
+#include <unistd.h>
 
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <sstream>
+#include <system_error>
+
+#include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
-#include "server/transfer/command_sender.h"
+#include "server/transfer/retrying_client.h"
 
 namespace kindred::transfer {
+
+namespace {
+
+/// Removes the options of an idempotent XADD, which the source has already evaluated. Returns false
+/// if the entry was a duplicate, which the source replicates without an id.
+bool strip_idempotency(Command* words) {
+  for (size_t i = 2; i < words->size();) {
+    const std::string word = resp::upper_case((*words)[i]);
+    if ((word == "IDMP" || word == "IDMPAUTO") && i + 3 < words->size()) {
+      const auto option = words->begin() + static_cast<ptrdiff_t>(i);
+      words->erase(option, option + (word == "IDMP" ? 3 : 2));
+    } else if ((word == "MAXLEN" || word == "MINID" || word == "LIMIT") && i + 1 < words->size()) {
+      i += (*words)[i + 1] == "=" || (*words)[i + 1] == "~" ? 3 : 2;
+    } else if (word[0] >= 'A') {
+      ++i;
+    } else {
+      return word != "*";
+    }
+  }
+  return true;
+}
+
+/// Prepares a command of the stream for the target. Returns false if the target does not need it.
+bool adapt_for_target(Command* words) {
+  const std::string& name = words->front();
+  if (name == "XADD") {
+    return strip_idempotency(words);
+  }
+  if (name == "PUBLISH") {
+    return words->size() > 1 && (*words)[1] != "__sentinel__:hello";
+  }
+  constexpr std::string_view kIgnored[] = {"PING", "REPLCONF", "SCRIPT", "XCFGSET", "XIDMPRECORD"};
+  return std::ranges::count(kIgnored, name) == 0;
+}
+
+}  // namespace
+
+Spool::~Spool() {
+  std::ranges::for_each(files_, ::close);
+}
+
+bool Spool::add_file() {
+  std::string path = directory_ + "/kindred-import-XXXXXX";
+  const int file = ::mkstemp(path.data());
+  if (file < 0) {
+    return false;
+  }
+  files_.push_back(file);
+  return ::unlink(path.c_str()) == 0;
+}
+
+void Spool::append(std::string_view bytes) {
+  const std::lock_guard lock(mutex_);
+  while (error_.empty() && !bytes.empty()) {
+    const uint64_t at = appended_ % file_bytes_;
+    if (at == 0 && !add_file()) {
+      return note_failure();
+    }
+    const ssize_t size =
+        ::write(files_.back(), bytes.data(), std::min<uint64_t>(bytes.size(), file_bytes_ - at));
+    if (size <= 0) {
+      return note_failure();
+    }
+    appended_ += static_cast<size_t>(size);
+    bytes.remove_prefix(static_cast<size_t>(size));
+  }
+}
+
+size_t Spool::read(std::span<char> to) {
+  const std::lock_guard lock(mutex_);
+  if (!error_.empty() || read_ == appended_ || to.empty()) {
+    return 0;
+  }
+  const ssize_t size =
+      ::pread(files_.front(), to.data(), to.size(), static_cast<off_t>(read_ % file_bytes_));
+  if (size <= 0) {
+    note_failure();
+    return 0;
+  }
+  read_ += static_cast<size_t>(size);
+  if (read_ % file_bytes_ == 0) {
+    ::close(files_.front());
+    files_.pop_front();
+  }
+  return static_cast<size_t>(size);
+}
+
+uint64_t Spool::appended() const {
+  const std::lock_guard lock(mutex_);
+  return appended_;
+}
+
+std::string Spool::error() const {
+  const std::lock_guard lock(mutex_);
+  return error_;
+}
+
+void Spool::note_failure() {
+  const std::string cause = std::generic_category().message(errno);
+  error_ = "can't buffer data in " + directory_ + ": " + cause;
+}
 
 ReplicaLink::ReplicaLink(client::Endpoint source, StreamPosition from, std::string directory)
     : source_(std::move(source)),
@@ -175,6 +282,60 @@ std::string_view ReplicaLink::receive(client::Connection& connection, uint64_t b
     connection.fail("nothing arrived within the timeout");
   }
   return {};
+}
+
+void ChangeBatch::add(Change change) {
+  for (const std::string& word : change.words) {
+    bytes += word.size();
+  }
+  changes.push_back(std::move(change));
+}
+
+ChangeBatch BatchReader::next(uint64_t limit, size_t changes_max) {
+  ChangeBatch batch{changes_max};
+  while (status_.ok() && !batch.is_full()) {
+    resp::Request request;
+    const resp::ParseStatus parsed = parser_.next(request);
+    if (parsed == resp::ParseStatus::kRequest) {
+      take(Command(request.args.begin(), request.args.end()), &batch);
+    } else if (parsed != resp::ParseStatus::kNeedMore) {
+      status_.fail("the replication stream is invalid at offset " + std::to_string(parsed_.offset) +
+                   ": " + std::string(parser_.error_text()));
+    } else if (!refill(limit)) {
+      break;
+    }
+  }
+  return batch;
+}
+
+bool BatchReader::refill(uint64_t limit) {
+  constexpr uint64_t kChunkBytes = 32 << 10;
+  const std::span<char> space = parser_.writable(kChunkBytes);
+  const uint64_t allowed = limit - std::min(limit, read_offset_);
+  const size_t size =
+      stream_.read(space.first(std::min<uint64_t>({space.size(), kChunkBytes, allowed})));
+  parser_.commit(size);
+  read_offset_ += size;
+  return size > 0;
+}
+
+void BatchReader::take(Command words, ChangeBatch* batch) {
+  words[0] = resp::upper_case(words[0]);
+  if (words[0] == "SELECT") {
+    parsed_.database = std::strtoull(words.back().c_str(), nullptr, 10);
+  } else if (words[0] == "MULTI" || words[0] == "EXEC") {
+    is_in_transaction_ = words[0] == "MULTI";
+  } else if (adapt_for_target(&words)) {
+    pending_.push_back({std::move(words), parsed_.database, parsed_.offset});
+  }
+  parsed_.offset = read_offset_ - parser_.buffered_bytes();
+  if (!is_in_transaction_) {
+    for (Change& change : pending_) {
+      batch->add(std::move(change));
+    }
+    pending_.clear();
+    returned_ = parsed_;
+  }
 }
 
 }  // namespace kindred::transfer

@@ -1,19 +1,64 @@
+// Receives a source's replication stream, buffers it on disk and divides it into batches.
 #pragma once
 
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <thread>
 #include <vector>
 
+#include "protocol/resp/parser.h"
 #include "server/client/connection.h"
-#include "server/transfer/follow/checkpoint.h"
-#include "server/transfer/follow/spool.h"
+#include "server/transfer/retrying_client.h"
 
 namespace kindred::transfer {
+
+/// A point between two commands of a replication stream.
+struct StreamPosition {
+  std::string replication_id = {};  // Empty if only a new snapshot can continue the import.
+  uint64_t offset = 0;              // The number of bytes before this point.
+  uint64_t database = 0;            // The database that the stream has selected.
+
+  bool operator==(const StreamPosition&) const = default;
+};
+
+/// A queue of bytes on disk. Its files have no names, so they disappear with the process, and each
+/// is freed once it has been read. Thread-safe.
+class Spool {
+ public:
+  explicit Spool(std::string directory, uint64_t file_bytes = 256 << 20)
+      : directory_(std::move(directory)), file_bytes_(file_bytes) {}
+  ~Spool();
+
+  void append(std::string_view bytes);
+  /// Removes the oldest bytes and returns their number, which is 0 if the queue is empty or has
+  /// failed.
+  size_t read(std::span<char> to);
+
+  /// Returns the number of bytes ever appended.
+  uint64_t appended() const;
+  /// Returns the first I/O error, or an empty string.
+  std::string error() const;
+
+ private:
+  bool add_file();
+  void note_failure();
+
+  const std::string directory_;
+  const uint64_t file_bytes_;
+  mutable std::mutex mutex_;
+  std::deque<int> files_;
+  uint64_t appended_ = 0;
+  uint64_t read_ = 0;
+  std::string error_;
+};
 
 /// An unbroken part of the source's history: an optional snapshot, and the commands after it.
 /// Thread-safe.
@@ -80,6 +125,66 @@ class ReplicaLink {
   State state_;
   std::atomic<bool> is_stopping_ = false;
   std::thread thread_;
+};
+
+/// A command for the target.
+struct Change {
+  Command words;  // The command's name is in upper case.
+  uint64_t database = 0;
+  std::optional<uint64_t> offset = {};  // Where it starts, if it comes from the stream.
+};
+
+/// The range of batch sizes. Larger batches would be no more efficient.
+inline constexpr size_t kBatchChangesMin = 250;
+inline constexpr size_t kBatchChangesMax = 4000;
+
+/// The changes for one transaction at the target.
+struct ChangeBatch {
+  size_t changes_max = kBatchChangesMax;
+  std::vector<Change> changes = {};
+  size_t bytes = 0;
+
+  void add(Change change);
+  bool is_full() const { return changes.size() >= changes_max || bytes >= (4 << 20); }
+};
+
+/// Divides a replication stream into batches, without dividing any of its transactions. It leaves
+/// out the commands that only concern replication. Not thread-safe.
+class BatchReader {
+ public:
+  /// The next byte of `stream` is at `offset`, where `database` is selected.
+  BatchReader(Spool& stream, uint64_t offset, uint64_t database, TransferStatus& status)
+      : stream_(stream),
+        status_(status),
+        read_offset_(offset),
+        parsed_{offset, database},
+        returned_(parsed_) {}
+
+  /// Returns changes that have arrived and end at or before the offset `limit`. It does not wait.
+  ChangeBatch next(uint64_t limit, size_t changes_max = kBatchChangesMax);
+
+  /// These describe the point up to which next() has returned the stream.
+  uint64_t offset() const { return returned_.offset; }
+  uint64_t database() const { return returned_.database; }
+
+ private:
+  struct Point {
+    uint64_t offset;
+    uint64_t database;
+  };
+
+  bool refill(uint64_t limit);
+  void take(Command words, ChangeBatch* batch);
+
+  Spool& stream_;
+  TransferStatus& status_;
+  const resp::RequestLimits limits_{int64_t{1} << 40, size_t{1} << 40};
+  resp::RequestParser parser_{limits_};
+  uint64_t read_offset_;
+  Point parsed_;
+  Point returned_;
+  bool is_in_transaction_ = false;
+  std::vector<Change> pending_;  // The changes between `returned_` and `parsed_`.
 };
 
 }  // namespace kindred::transfer

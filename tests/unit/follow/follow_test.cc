@@ -5,9 +5,9 @@
 
 #include "protocol/rdb/payload.h"
 #include "replication/types/hash/hash.h"
-#include "server/transfer/follow/batch_reader.h"
+#include "server/transfer/follow/checkpoint.h"
 #include "server/transfer/follow/held_expiry.h"
-#include "server/transfer/follow/source_info.h"
+#include "server/transfer/follow/replica_link.h"
 
 namespace kindred::transfer {
 namespace {
@@ -49,7 +49,7 @@ TEST(Spool, ReportsAnUnusableDirectory) {
 
 class Batches : public testing::Test {
  protected:
-  ImportStatus status_{nullptr};
+  TransferStatus status_{nullptr};
   Spool spool_{testing::TempDir()};
   BatchReader reader_{spool_, 100, 3, status_};
 };
