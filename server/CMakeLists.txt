@@ -8,7 +8,7 @@ if(KINDRED_FUZZ)
   # Clang 14 cannot compile a coroutine with both this check and libFuzzer's coverage counters.
   target_compile_options(kindred_commands PRIVATE -fno-sanitize=function)
 endif()
-kindred_library(node MODULES tls config log metrics admin console peers worker node
+kindred_library(node MODULES config tls log metrics admin console peers worker node
   DEPENDS kindred_commands OpenSSL::SSL spdlog::spdlog)
 kindred_library(transfer MODULES client terminal transfer DEPENDS kindred_storage OpenSSL::SSL)
 kindred_library(ctl DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_rocksdb kindred_transfer)

@@ -1,12 +1,14 @@
 // The server's entry point. It reads the configuration, registers the plugins and runs a node.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <cstdio>
-#include <memory>
+#include <iostream>
 #include <string>
 #include <vector>
 
-#include <sys/stat.h>
-#include <unistd.h>
-#include <iostream>
 #include "plugins/api/loader.h"
 #include "plugins/api/registry.h"
 #include "plugins/buffer/buffered_engine.h"
@@ -17,18 +19,15 @@
 #include "plugins/resolvers/builtin.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "server/backup/reader.h"
-#include "server/config/config_reader.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
-#include "server/config/startup_notes.h"
 #include "server/io/allocator.h"
 #include "server/io/loop.h"
 #include "server/log/crash_report.h"
 #include "server/log/log.h"
-#include "server/node/config_check.h"
-#include "server/node/daemon.h"
-#include "server/node/serve.h"
-#include "server/node/service_manager.h"
+#include "server/node/process.h"
+#include "server/node/startup.h"
+#include "server/storage/files.h"
 
 #ifdef KINDRED_JEMALLOC
 // jemalloc's options, which the MALLOC_CONF environment variable can override. A background thread
@@ -57,68 +56,42 @@ int fail(const std::string& error) {
   return 1;
 }
 
-std::string register_plugins(const config::Config& config, plugins::Registry* engines,
-                             plugins::ResolverRegistry* resolvers) {
+Result<> register_plugins(const config::Config& config, plugins::Registry* engines,
+                          plugins::ResolverRegistry* resolvers) {
   for (const auto& [name, factory] :
        {std::pair("lmdb", plugins::lmdb::lmdb_engine_factory()),
         std::pair("memory", plugins::memory::memory_engine_factory()),
         std::pair("redis", plugins::redis::redis_engine_factory()),
         std::pair("rocksdb", plugins::large::with_large_values(plugins::buffer::with_buffer(
                                  plugins::rocks::rocksdb_engine_factory())))}) {
-    const plugins::Status status = engines->register_engine(name, factory);
-    if (!status.ok()) {
-      return status.text();
-    }
+    KINDRED_TRY(storage::engine_result(engines->register_engine(name, factory)));
   }
-  const plugins::Status built_in = plugins::resolvers::register_builtin_resolvers(resolvers);
-  if (!built_in.ok()) {
-    return built_in.text();
-  }
+  KINDRED_TRY(storage::engine_result(plugins::resolvers::register_builtin_resolvers(resolvers)));
   for (const std::string& path : config.plugins) {
     const plugins::Status status = plugins::register_plugin(path, engines, resolvers);
     if (!status.ok()) {
-      return "directive 'plugin': " + status.text();
+      return make_error("directive 'plugin': " + status.text());
     }
   }
-  return "";
-}
-
-std::string check_keyspaces(const config::Config& config,
-                            const plugins::ResolverRegistry& resolvers) {
-  for (const Keyspace& keyspace : config.keyspaces) {
-    if (!resolvers.knows(keyspace.resolver)) {
-      std::string known;
-      for (const std::string& name : resolvers.names()) {
-        known += " " + name;
-      }
-      return "directive 'keyspace': unknown resolver '" + keyspace.resolver + "'; known:" + known;
-    }
-  }
-  return "";
-}
-
-std::string check_engine(const config::Config& config, const plugins::Registry& engines) {
-  if (engines.find(config.storage_engine) != nullptr) {
-    return "";
-  }
-  std::string known;
-  for (const std::string& name : engines.names()) {
-    known += " " + name;
-  }
-  return "directive 'storage-engine': unknown engine '" + config.storage_engine +
-         "'; known:" + known;
+  return {};
 }
 
 /// Registers the plugins, and checks that they provide what the configuration names.
-std::string load_plugins(const config::Config& config, plugins::Registry* engines,
-                         plugins::ResolverRegistry* resolvers) {
-  if (std::string error = register_plugins(config, engines, resolvers); !error.empty()) {
-    return error;
-  }
+Result<> load_plugins(const config::Config& config, plugins::Registry* engines,
+                      plugins::ResolverRegistry* resolvers) {
+  KINDRED_TRY(register_plugins(config, engines, resolvers));
   config::Problems problems;
-  problems.add(check_keyspaces(config, *resolvers));
-  problems.add(check_engine(config, *engines));
-  return problems.text();
+  for (const Keyspace& keyspace : config.keyspaces) {
+    if (!resolvers->knows(keyspace.resolver)) {
+      problems.add(fmt::format("directive 'keyspace': unknown resolver '{}'; known: {}",
+                               keyspace.resolver, fmt::join(resolvers->names(), " ")));
+    }
+  }
+  if (engines->find(config.storage_engine) == nullptr) {
+    problems.add(fmt::format("directive 'storage-engine': unknown engine '{}'; known: {}",
+                             config.storage_engine, fmt::join(engines->names(), " ")));
+  }
+  return problems.result();
 }
 
 void log_startup_notes(const config::Config& config, logging::Log& log) {
@@ -135,13 +108,13 @@ void log_startup_notes(const config::Config& config, logging::Log& log) {
 
 int check_config(const config::LoadedConfig& loaded) {
   config::Problems problems;
-  problems.add(loaded.error);
+  problems.add(loaded.outcome);
   plugins::Registry engines;
   plugins::ResolverRegistry resolvers;
   problems.add(load_plugins(loaded.config, &engines, &resolvers));
   node::check_files_and_addresses(loaded.config, &problems);
-  if (!problems.text().empty()) {
-    return fail(problems.text());
+  if (const Result<> checked = problems.result(); !checked) {
+    return fail(checked.error());
   }
   if (!loaded.config.ignored.empty()) {
     std::puts(config::ignored_directives_note(loaded.config).c_str());
@@ -154,28 +127,25 @@ int check_config(const config::LoadedConfig& loaded) {
 }
 
 int run_node(const config::Config& config) {
-  std::string error;
-  const std::unique_ptr<logging::Log> log =
-      logging::Log::open(config.loglevel, config.logfile, &error, config.log_format);
-  if (log == nullptr) {
-    return fail("directive 'logfile': " + error);
+  logging::Log log(config.loglevel, config.logfile, config.log_format);
+  if (const Result<> opened = log.open(); !opened) {
+    return fail("directive 'logfile': " + opened.error());
   }
   logging::report_crashes(config);
   plugins::Registry engines;
   plugins::ResolverRegistry resolvers;
-  error = load_plugins(config, &engines, &resolvers);
-  if (!error.empty()) {
-    return fail(error);
+  if (const Result<> loaded = load_plugins(config, &engines, &resolvers); !loaded) {
+    return fail(loaded.error());
   }
-  log->notice("Kindred " KINDRED_VERSION " starts with the " + config.storage_engine + " engine");
-  log_startup_notes(config, *log);
-  const int exit_code = node::serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
-  if (!error.empty()) {
-    log->warning(error);
+  log.notice("Kindred " KINDRED_VERSION " starts with the " + config.storage_engine + " engine");
+  log_startup_notes(config, log);
+  const Result<int> exit_code = node::serve(config, KINDRED_VERSION, engines, resolvers, log);
+  if (!exit_code) {
+    log.warning(exit_code.error());
     // If the log goes to a file, print the error on the terminal as well.
-    return config.logfile.empty() ? exit_code : fail(error);
+    return config.logfile.empty() ? 1 : fail(exit_code.error());
   }
-  return exit_code;
+  return *exit_code;
 }
 
 int verify_backups(const std::vector<std::string>& arguments) {
@@ -193,8 +163,8 @@ int run(const std::vector<std::string>& arguments, const config::Environment& en
   if (loaded.config.log_format == config::LogFormat::kJson) {
     logging::format_stderr_as_json();
   }
-  if (!loaded.error.empty() && loaded.action != config::StartAction::kCheckConfig) {
-    return fail(loaded.error);
+  if (!loaded.outcome && loaded.action != config::StartAction::kCheckConfig) {
+    return fail(loaded.outcome.error());
   }
   switch (loaded.action) {
     case config::StartAction::kShowHelp:
@@ -214,9 +184,9 @@ int run(const std::vector<std::string>& arguments, const config::Environment& en
   if (node::select_service_manager(loaded.config.supervised)) {
     loaded.config.daemonize = false;
   }
-  if (const std::string error = loaded.config.daemonize ? node::start_daemon() : "";
-      !error.empty()) {
-    return fail(error);
+  if (const Result<> started = loaded.config.daemonize ? node::start_daemon() : Result<>();
+      !started) {
+    return fail(started.error());
   }
   io::configure_allocator();
   io::ignore_broken_pipes();

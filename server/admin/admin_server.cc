@@ -14,14 +14,14 @@ constexpr size_t kBufferBytes = 4096;
 /// Clients that buffer less than this are never disconnected to free memory.
 constexpr size_t kLargeBufferBytes = AdminServer::kBufferedBytesMax / AdminServer::kConnectionsMax;
 
-HttpResponse bad_request_response(HttpRequestParser::Progress progress) {
+Route refuse_bad_request(HttpRequestParser::Progress progress) {
   switch (progress) {
     case HttpRequestParser::Progress::kTooLarge:
-      return plain_response(431, "The request header exceeds 8192 bytes");
+      return refusal(431, "The request header exceeds 8192 bytes");
     case HttpRequestParser::Progress::kLengthRequired:
-      return plain_response(411, "Send Content-Length instead of Transfer-Encoding");
+      return refusal(411, "Send Content-Length instead of Transfer-Encoding");
     default:
-      return plain_response(400, "Malformed HTTP/1.1 request");
+      return refusal(400, "Malformed HTTP/1.1 request");
   }
 }
 
@@ -133,18 +133,16 @@ class AdminServer::Client final : public io::TcpHandler {
     request_.local = connection_->local_address();
     request_.uses_tls = uses_tls_;
     is_head_ = request_.method == "HEAD";
-    Route route = progress == HttpRequestParser::Progress::kRequest
-                      ? owner_.router_(request_)
-                      : bad_request_response(progress);
-    HttpResponse* refusal = std::get_if<HttpResponse>(&route);
+    Route route = progress == HttpRequestParser::Progress::kRequest ? owner_.router_(request_)
+                                                                    : refuse_bad_request(progress);
     // Close the connection after a rejected request, because the following bytes may be its body.
-    keeps_alive_ = request_.keeps_alive && refusal == nullptr;
-    if (refusal != nullptr) {
+    keeps_alive_ = request_.keeps_alive && route.has_value();
+    if (!route) {
       state_ = State::kRendering;
-      respond(std::move(*refusal));
+      respond(std::move(route.error()));
     } else {
       is_logged_in_ |= owner_.is_logged_in_ && owner_.is_logged_in_(request_);
-      handler_ = std::get<Handler>(std::move(route));
+      handler_ = std::move(*route);
       state_ = State::kReadingBody;
       deadline_.start(kIdleMs);
     }
@@ -230,13 +228,14 @@ AdminServer::AdminServer(io::Loop& loop, Router router, IsLoggedIn is_logged_in)
     : loop_(loop), router_(std::move(router)), is_logged_in_(std::move(is_logged_in)) {}
 AdminServer::~AdminServer() = default;
 
-std::string AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls,
-                                bool ipv6_only) {
-  std::string error;
-  listeners_.push_back(io::TcpListener::open(
-      loop_, address, [this, tls](int socket) { accept(socket, tls ? tls() : nullptr); }, &error,
-      ipv6_only));
-  return error;
+Result<> AdminServer::listen(const io::SocketAddress& address, const CurrentTls& tls,
+                             bool ipv6_only) {
+  auto listener = io::TcpListener::open(
+      loop_, address, [this, tls](int socket) { accept(socket, tls ? tls() : nullptr); },
+      ipv6_only);
+  KINDRED_TRY(listener);
+  listeners_.push_back(std::move(*listener));
+  return {};
 }
 
 void AdminServer::accept(int socket, const tls::TlsContext* tls) {

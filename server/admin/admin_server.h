@@ -5,11 +5,9 @@
 #include <map>
 #include <memory>
 #include <string>
-#include <variant>
 #include <vector>
 
-#include "server/admin/http_request.h"
-#include "server/admin/http_response.h"
+#include "server/admin/http.h"
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
 #include "server/tls/tls_context.h"
@@ -20,7 +18,7 @@ namespace kindred::admin {
 /// only during the call.
 using Handler = std::function<void(const HttpRequest& request, const Respond& respond)>;
 /// Either the handler for a request, or the response that refuses it and closes the connection.
-using Route = std::variant<Handler, HttpResponse>;
+using Route = Checked<Handler>;
 
 /// The HTTP/1.1 server of the admin ports. When it runs out of connections or memory, it
 /// disconnects the client for which it has waited longest, so slow clients cannot keep others out.
@@ -47,10 +45,9 @@ class AdminServer {
   AdminServer(io::Loop& loop, Router router, IsLoggedIn is_logged_in = nullptr);
   ~AdminServer();
 
-  /// Adds a listening address, which uses TLS unless `tls` is null. Returns an error message, or an
-  /// empty string on success.
-  [[nodiscard]] std::string listen(const io::SocketAddress& address,
-                                   const CurrentTls& tls = nullptr, bool ipv6_only = false);
+  /// Adds a listening address, which uses TLS unless `tls` is null.
+  Result<> listen(const io::SocketAddress& address, const CurrentTls& tls = nullptr,
+                  bool ipv6_only = false);
   /// Returns the port of the first listening address.
   uint16_t port() const { return listeners_.front()->port(); }
 

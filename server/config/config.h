@@ -10,6 +10,7 @@
 #include "replication/keyspace/cache_settings.h"
 #include "replication/keyspace/keyspace.h"
 #include "replication/membership/cluster.h"
+#include "server/session/settings.h"
 
 namespace kindred::config {
 
@@ -21,20 +22,12 @@ enum class Supervisor : uint8_t { kNo, kAuto, kSystemd, kUpstart };
 /// Whether TLS clients must present a certificate.
 enum class TlsClients : uint8_t { kYes, kNo, kOptional };
 
-/// Limits on a client's unsent output. The client is disconnected when it exceeds `hard_bytes`, or
-/// stays above `soft_bytes` for `soft_s` seconds. A size of 0 disables that limit.
-struct OutputLimitDirective {
-  uint64_t hard_bytes = 0;
-  uint64_t soft_bytes = 0;
-  uint32_t soft_s = 0;
-};
-
 /// The value of client-output-buffer-limit. The `replica` class exists only for compatibility with
 /// Redis and has no effect.
 struct OutputLimits {
-  OutputLimitDirective normal{2ULL << 30, 0, 0};
-  OutputLimitDirective replica{256ULL << 20, 64ULL << 20, 60};
-  OutputLimitDirective pubsub{32ULL << 20, 8ULL << 20, 60};
+  session::OutputLimit normal{2ULL << 30, 0, 0};
+  session::OutputLimit replica{256ULL << 20, 64ULL << 20, 60};
+  session::OutputLimit pubsub{32ULL << 20, 8ULL << 20, 60};
 };
 
 /// The value of maxmemory-clients: a percentage of memory-budget or a size. If both are 0,
@@ -133,11 +126,7 @@ struct Config {
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;
-  uint64_t maxmemory_bytes = 0;
-  EvictionPolicy maxmemory_policy = EvictionPolicy::kNoEviction;
-  uint32_t maxmemory_samples = 5;
-  uint32_t lfu_log_factor = 10;
-  uint32_t lfu_decay_minutes = 1;
+  CacheSettings cache;  // maxmemory and the directives that control eviction.
   uint32_t timeout_s = 0;
   uint32_t tcp_keepalive_s = 300;  // 0 disables keepalive probes.
   /// The notify-keyspace-events setting, as a mask of `event_class` bits.

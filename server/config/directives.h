@@ -1,64 +1,63 @@
 #pragma once
 
+#include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
+#include "replication/base/result.h"
 #include "server/config/config.h"
 
 namespace kindred::config {
 
+/// Parses a size such as "512mb", "64k" or "100". As in redis.conf, k, m and g are powers of 1000,
+/// while kb, mb and gb are powers of 1024.
+std::optional<uint64_t> parse_memory_size(std::string_view text);
+
 /// Converts between a directive's text and its member of Config.
 struct DirectiveValue {
-  /// Applies the arguments. Returns an empty string on success, or an error worded to follow
-  /// "directive 'name' ".
-  std::string (*set)(Config& config, std::span<const std::string> words) = nullptr;
+  /// Applies the arguments. An error is worded to follow "directive 'name' ".
+  Result<> (*set)(Config& config, std::span<const std::string> words) = nullptr;
   /// Formats the current value. If this is null, CONFIG GET hides the directive.
   std::string (*print)(const Config& config) = nullptr;
+  /// Empties the list that a repeatable directive appends to. Null for other directives.
+  void (*clear)(Config& config) = nullptr;
 };
 
 /// Describes one configuration directive. A single table of these drives the parser, --help, CONFIG
 /// and the reference page.
 struct Directive {
+  /// Whether only a restart changes the directive, or CONFIG SET changes it for the node, or stores
+  /// it in the cluster configuration.
+  enum class Scope : uint8_t { kStart, kRuntime, kCluster };
   std::string_view name;
   std::string_view argument;      // The argument syntax shown in help.
   std::string_view default_text;  // The default value shown in help.
-  bool settable_at_runtime = false;
-  /// Empties the list that a repeatable directive appends to. Null for other directives.
-  void (*clear)(Config& config) = nullptr;
+  Scope scope = Scope::kStart;
   std::string_view summary;
   DirectiveValue value;
   /// The canonical directive name if this entry is an alias, otherwise empty.
   std::string_view alias_of = {};
 
-  bool repeatable() const { return clear != nullptr; }
+  bool repeatable() const { return value.clear != nullptr; }
+  /// Applies the arguments, of which there must be at least one, through `value`.
+  Result<> set(Config& config, std::span<const std::string> words) const;
 };
 
 std::span<const Directive> directives();
 /// Finds a directive by name, ignoring case. Returns null if it is unknown.
 const Directive* find_directive(std::string_view name);
 
-/// Sets one directive. Returns an empty string on success, or an error message without a full stop.
-[[nodiscard]] std::string set_directive(Config& config, std::string_view name,
-                                        std::span<const std::string> words);
+/// Sets one directive. An error has no full stop.
+Result<> set_directive(Config& config, std::string_view name, std::span<const std::string> words);
 
-/// Identifies a directive whose quorum exceeds the number of replicas. `name` is empty if all
-/// directives are valid.
-struct QuorumConfigError {
-  std::string_view name;
+struct DirectiveError {
+  std::string name;
   std::string why;  // The error, worded to follow "directive 'name' ".
 };
-[[nodiscard]] QuorumConfigError quorum_above_replicas(const Config& config);
-
-/// Applies CONFIG SET atomically. On failure, returns an error reply without the leading '-'.
-[[nodiscard]] std::string set_at_runtime(
-    Config& config, const std::vector<std::pair<std::string, std::string>>& settings);
-/// Implements CONFIG GET. Returns the name and value of each directive that matches one of the
-/// globs, including the Redis directives that have fixed values.
-std::vector<std::pair<std::string, std::string>> matching_directives(
-    const Config& config, const std::vector<std::string>& globs);
+/// Checks that no quorum exceeds the number of replicas.
+Result<void, DirectiveError> check_quorums(const Config& config);
 
 /// These functions generate the directive list for --help and docs/configuration.md.
 std::string directives_help();

@@ -1,17 +1,117 @@
 #include "server/config/load.h"
 
-#include <algorithm>
-#include <filesystem>
-#include <map>
+#include <fcntl.h>
+#include <glob.h>
+#include <sys/un.h>
+#include <unistd.h>
 
-#include "server/config/config_reader.h"
+#include <algorithm>
+#include <boost/algorithm/string/join.hpp>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "plugins/api/files.h"
+#include "protocol/resp/ascii.h"
+#include "protocol/resp/inline_request.h"
+#include "server/config/config.h"
 #include "server/config/directives.h"
-#include "server/config/listening.h"
-#include "server/io/interfaces.h"
+#include "server/config/secrets.h"
+#include "server/io/address.h"
 
 namespace kindred::config {
 
 namespace {
+
+std::string numeric_bind_host(const std::string& host) {
+  if (host == "*") {
+    return "0.0.0.0";
+  }
+  return host == "::*" ? "::" : io::resolve_host(host);
+}
+
+/// Derives the numeric addresses to listen on from the arguments of `bind`, leaving out optional
+/// ones that the machine lacks. Blocks to resolve names.
+Result<> resolve_bind(Config* config) {
+  if (config->bind_arguments.empty()) {
+    return {};
+  }
+  if (config->bind_arguments.front().empty()) {  // As in Redis, `bind ""` turns TCP clients off.
+    config->port = config->tls_port = 0;
+    return {};
+  }
+  std::vector<std::string> hosts;
+  for (const std::string& argument : config->bind_arguments) {
+    const bool is_optional = argument.starts_with('-');
+    const std::string name = argument.substr(is_optional ? 1 : 0);
+    const std::string host = numeric_bind_host(name);
+    // Like Redis, skip even a required address if the system lacks its whole protocol family.
+    if (const int error = io::bind_error(host);
+        error == EAFNOSUPPORT || (error != 0 && is_optional)) {
+      continue;
+    }
+    if (host.empty()) {
+      return make_error("directive 'bind': cannot resolve the host '" + name + "'");
+    }
+    config->ipv6_only |= name == "::*" || !io::is_ipv6(host);
+    if (std::ranges::count(hosts, host) == 0) {
+      hosts.push_back(host);
+    }
+  }
+  if (hosts.empty()) {
+    return make_error("directive 'bind' has no address that is available on this machine");
+  }
+  // The node announces and connects from the first address, so other machines must reach that one.
+  std::stable_partition(hosts.begin(), hosts.end(), std::not_fn(io::is_loopback));
+  config->bind = std::move(hosts);
+  return {};
+}
+
+/// Makes the path of the Unix socket absolute.
+Result<> resolve_unixsocket(Config* config) {
+  if (config->unixsocket.empty()) {
+    return {};
+  }
+  std::error_code failure;
+  config->unixsocket =
+      std::filesystem::absolute(std::filesystem::path(config->dir) / config->unixsocket, failure)
+          .lexically_normal();
+  if (failure) {
+    return make_error("directive 'unixsocket': " + failure.message());
+  }
+  if (config->unixsocket.size() >= sizeof(sockaddr_un::sun_path)) {
+    return make_error(
+        "directive 'unixsocket' must have an absolute path of at most 107 bytes, not '" +
+        config->unixsocket + "'");
+  }
+  return {};
+}
+
+/// Reads to the end of a file.
+Result<std::string> read_descriptor(int descriptor) {
+  constexpr size_t kFileBytesMax = size_t{64} << 20;
+  char buffer[4096];
+  for (std::string text; text.size() <= kFileBytesMax;) {
+    const ssize_t size = ::read(descriptor, buffer, sizeof buffer);
+    if (size > 0) {
+      text.append(buffer, static_cast<size_t>(size));
+    } else if (size == 0) {
+      return text;
+    } else if (errno != EINTR) {
+      return make_error(std::string(std::strerror(errno)));
+    }
+  }
+  return make_error("it is larger than 64 MB");
+}
+
+/// A missing directory has no matches, but an unreadable one may hide a file with a password.
+int stops_glob(const char*, int error) {
+  return error != ENOENT && error != ENOTDIR ? 1 : 0;
+}
 
 // The parsed command line. As in redis.conf, the last value of a non-repeatable directive wins. The
 // flags for a repeatable directive, such as --seed, replace its entire list from the file.
@@ -35,8 +135,7 @@ bool may_name_standard_input(const Flags& flags, bool is_last) {
   return flags.directives.empty() || (is_last && !flags.directives.back().second.empty());
 }
 
-std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
-                        StartAction* action) {
+Result<> parse_flags(const std::vector<std::string>& arguments, Flags* flags, StartAction* action) {
   for (size_t i = 0; i < arguments.size(); ++i) {
     const std::string& argument = arguments[i];
     if (argument == "--help" || argument == "-h") {
@@ -54,12 +153,12 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
     } else if (flags->directives.empty() && flags->file.empty()) {
       flags->file = argument;
     } else if (flags->directives.empty()) {
-      return "command line: '" + argument + "' is not preceded by a --directive";
+      return make_error("command line: '" + argument + "' is not preceded by a --directive");
     } else {
       flags->directives.back().second.push_back(argument);
     }
   }
-  return "";
+  return {};
 }
 
 void apply_flags(const Flags& flags, ConfigReader& reader, Config* config) {
@@ -67,7 +166,7 @@ void apply_flags(const Flags& flags, ConfigReader& reader, Config* config) {
   for (const auto& [name, words] : flags.directives) {
     if (const Directive* const directive = find_directive(name);
         directive != nullptr && directive->repeatable()) {
-      directive->clear(*config);
+      directive->value.clear(*config);
     }
   }
   for (const auto& [name, words] : flags.directives) {
@@ -115,12 +214,12 @@ void check_across_directives(const Config& config, const std::string& where, Pro
     problems->add(
         "directive 'bootstrap-expect' needs a seed through which the nodes find each other", where);
   }
-  if (const QuorumConfigError quorum = quorum_above_replicas(config); !quorum.name.empty()) {
-    problems->add("directive '" + std::string(quorum.name) + "' " + quorum.why, where);
+  if (const auto quorums = check_quorums(config); !quorums) {
+    problems->add("directive '" + quorums.error().name + "' " + quorums.error().why, where);
   }
 }
 
-std::string read_all_sources(const Flags& flags, const Environment& environment, Config* config) {
+Result<> read_all_sources(const Flags& flags, const Environment& environment, Config* config) {
   Problems problems;
   ConfigReader reader(*config, problems);
   if (!flags.file.empty()) {
@@ -140,27 +239,232 @@ std::string read_all_sources(const Flags& flags, const Environment& environment,
   problems.add(resolve_unixsocket(config), where);
   reader.check_ignored();
   check_across_directives(*config, where, &problems);
-  return problems.text();
+  return problems.result();
+}
+
+struct RedisDataFile {
+  const char* directive;
+  const char* default_name;
+  bool is_snapshot;
+};
+
+constexpr RedisDataFile kRedisDataFiles[] = {{"dbfilename", "dump.rdb", true},
+                                             {"appenddirname", "appendonlydir", false},
+                                             {"appendfilename", "appendonly.aof", false}};
+
+std::string redis_data_warning(const Config& config, const RedisDataFile& file) {
+  const auto given = config.ignored.find(file.directive);
+  const std::string name = given != config.ignored.end() ? given->second : file.default_name;
+  const std::string path = std::filesystem::path(config.dir) / name;
+  if (std::error_code unreadable; name.empty() || !std::filesystem::exists(path, unreadable)) {
+    return "";
+  }
+  const std::string command =
+      "kindred-ctl -p " +
+      (config.client_port() != 0 ? std::to_string(config.client_port()) : "PORT") + " import ";
+  return "Redis's data in '" + path + "' is not loaded, and will not be changed. " +
+         (file.is_snapshot
+              ? "Import it once with '" + command + path
+              : "It may be newer than a snapshot. Start Redis on it, run SAVE there, and then '" +
+                    command + "FILE.rdb") +
+         "'. Move it away afterwards to end this warning";
+}
+
+std::string relative_path_warning(const Config& config, const std::string& directive,
+                                  const std::string& path) {
+  if (std::error_code missing; path.empty() || path.starts_with('/') ||
+                               std::filesystem::equivalent(config.dir, ".", missing)) {
+    return "";
+  }
+  return "The " + directive + " '" + path +
+         "' is relative to the working directory, not to 'dir' as in Redis; use an absolute path";
+}
+
+bool opens_default_user(const std::vector<std::string>& words) {
+  return words[0] == "default" && std::ranges::count(words, "nopass") != 0;
 }
 
 }  // namespace
 
-std::string apply_config_text(const std::string& file, std::string_view text, Config* config) {
+Result<std::string> read_config_file(const std::string& path) {
+  const plugins::File file(path, O_RDONLY | O_CLOEXEC);
+  return file.is_open() ? read_descriptor(file.get())
+                        : make_error(std::string(std::strerror(file.error())));
+}
+
+std::vector<std::string_view> lines_of(std::string_view text) {
+  std::vector<std::string_view> lines;
+  while (!text.empty()) {
+    const size_t end = std::min(text.find('\n'), text.size());
+    lines.push_back(text.substr(0, end));
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return lines;
+}
+
+std::optional<std::vector<std::string>> split_line(std::string_view line) {
+  std::string text(line.substr(std::min(line.find_first_not_of(" \t\r"), line.size())));
+  std::vector<std::string_view> words;
+  if (!text.starts_with('#') && !resp::split_inline_request(text.data(), text.size(), words)) {
+    return std::nullopt;
+  }
+  return std::vector<std::string>(words.begin(), words.end());
+}
+
+void ConfigReader::read_files(const std::string& pattern, const std::string& where) {
+  if (pattern.find_first_of("*?[") == std::string::npos) {
+    return read_file(pattern, where);
+  }
+  glob_t matches{};
+  if (const int result = ::glob(pattern.c_str(), 0, stops_glob, &matches);
+      result != 0 && result != GLOB_NOMATCH) {
+    problems_.add(pattern + ": a directory can't be read; check its permissions", where);
+  }
+  for (const char* path : std::span(matches.gl_pathv, matches.gl_pathc)) {
+    read_file(path, where);
+  }
+  ::globfree(&matches);
+}
+
+void ConfigReader::read_file(const std::string& path, const std::string& where) {
+  const auto is_same = [&](const std::filesystem::path& open) {
+    std::error_code missing;
+    return std::filesystem::equivalent(open, path, missing);
+  };
+  if (std::ranges::any_of(open_files_, is_same)) {
+    return problems_.add(path + " includes itself through this line; remove the cycle", where);
+  }
+  const Result<std::string> text = read_config_file(path);
+  if (!text) {
+    return problems_.add(path + ": can't be read: " + text.error(), where);
+  }
+  open_files_.emplace_back(path);
+  read_text(path, *text);
+  open_files_.pop_back();
+}
+
+void ConfigReader::read_standard_input() {
+  const Result<std::string> text = read_descriptor(STDIN_FILENO);
+  if (!text) {
+    return problems_.add("standard input can't be read: " + text.error());
+  }
+  read_text("standard input", *text);
+}
+
+void ConfigReader::read_text(const std::string& file, std::string_view text) {
+  size_t number = 0;
+  for (const std::string_view line : lines_of(text)) {
+    const std::string where = file + ", line " + std::to_string(++number);
+    if (const auto words = split_line(line); !words) {
+      problems_.add("unbalanced quotes", where);
+    } else if (!words->empty()) {
+      apply(where, words->front(), std::span(*words).subspan(1));
+    }
+  }
+}
+
+void ConfigReader::apply(const std::string& where, std::string_view name,
+                         std::span<const std::string> words) {
+  const std::string lower = resp::lower_case(name);
+  if (const RedisDirective* const directive = find_redis_directive(lower)) {
+    ignore({directive, lower, where}, words);
+  } else if (const Result<> outcome = set_directive(config_, name, words); !outcome) {
+    problems_.add(outcome, where);
+  } else if (lower == "include") {
+    include(where, words.front());
+  } else if (const auto secret = secret_member(lower)) {
+    (config_.*secret).is_external = is_external_;
+  }
+}
+
+// Redis changes its working directory as soon as it reads `dir`, which affects later includes.
+void ConfigReader::include(const std::string& where, const std::string& pattern) {
+  if (follows_includes_) {
+    read_files(std::filesystem::path(config_.dir) / pattern, where);
+  }
+}
+
+void ConfigReader::ignore(Ignored line, std::span<const std::string> words) {
+  if (!line.directive->is_repeatable) {
+    if (words.empty() && line.name != "save") {  // Redis takes a bare --save for `save ""`.
+      return problems_.add("directive '" + line.name + "' needs a value", line.where);
+    }
+    std::erase_if(ignored_, [&](const Ignored& earlier) { return earlier.name == line.name; });
+  }
+  config_.ignored[line.name] = boost::algorithm::join(std::vector(words.begin(), words.end()), " ");
+  ignored_.push_back(std::move(line));
+}
+
+void ConfigReader::check_ignored() const {
+  for (const auto& [directive, name, where] : ignored_) {
+    if (const Result<> safe = directive->check(config_.ignored.at(name), config_); !safe) {
+      problems_.add(("directive '" + name + "' ").append(safe.error()), where);
+    }
+  }
+}
+
+Result<> apply_config_text(const std::string& file, std::string_view text, Config* config) {
   Problems problems;
   ConfigReader(*config, problems).read_text(file, text);
-  return problems.text();
+  return problems.result();
 }
 
 LoadedConfig load_config(const std::vector<std::string>& arguments,
                          const Environment& environment) {
   LoadedConfig loaded;
   Flags flags;
-  loaded.error = parse_flags(arguments, &flags, &loaded.action);
-  if (loaded.error.empty() &&
+  loaded.outcome = parse_flags(arguments, &flags, &loaded.action);
+  if (loaded.outcome &&
       (loaded.action == StartAction::kRun || loaded.action == StartAction::kCheckConfig)) {
-    loaded.error = read_all_sources(flags, environment, &loaded.config);
+    loaded.outcome = read_all_sources(flags, environment, &loaded.config);
   }
   return loaded;
+}
+
+std::string ignored_directives_note(const Config& config) {
+  std::string note;
+  for (const auto& [name, value] : config.ignored) {
+    note += note.empty() ? "Ignoring Redis directives that have no effect in Kindred: " : ", ";
+    note += name;
+  }
+  return note;
+}
+
+std::vector<std::string> startup_warnings(const Config& config) {
+  std::vector<std::string> warnings;
+  for (const RedisDataFile& file : kRedisDataFiles) {
+    warnings.push_back(redis_data_warning(config, file));
+  }
+  if (const std::string_view why = why_peer_port_is_closed(config); !why.empty()) {
+    warnings.push_back("The peer port stays closed, so this node runs alone: " + std::string(why));
+  }
+  if (const bool is_from_redis = !config.ignored.empty(); is_from_redis) {
+    warnings.push_back(relative_path_warning(config, "logfile", config.logfile));
+    warnings.push_back(relative_path_warning(config, "pidfile", config.pidfile));
+    warnings.push_back(relative_path_warning(config, "aclfile", config.aclfile));
+    if (config.bind_arguments.empty() && config.client_port() != 0) {
+      warnings.emplace_back(
+          "Listening only on 127.0.0.1; add 'bind * -::*' to listen on all addresses, as Redis "
+          "does by default");
+    }
+  }
+  if (!config.requirepass.value.empty() && std::ranges::any_of(config.users, opens_default_user)) {
+    warnings.emplace_back(
+        "'user default ... nopass' overrides requirepass, so clients need no password; remove that "
+        "line");
+  }
+  // This is not an error, because the file that comes with Valkey sets it.
+  if (const auto hides = config.ignored.find("hide-user-data-from-log");
+      hides != config.ignored.end() && resp::equals_ignoring_case(hides->second, "yes")) {
+    warnings.emplace_back(
+        "The log can contain the names of keys and users despite hide-user-data-from-log; restrict "
+        "access to it");
+  }
+  if (config.daemonize && config.logfile.empty()) {
+    warnings.emplace_back("A daemon discards its log unless 'logfile' is set");
+  }
+  std::erase(warnings, "");
+  return warnings;
 }
 
 }  // namespace kindred::config

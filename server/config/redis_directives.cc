@@ -5,7 +5,7 @@
 
 #include "protocol/resp/ascii.h"
 #include "server/access/users.h"
-#include "server/config/listening.h"
+#include "server/config/secrets.h"
 
 namespace kindred::config {
 namespace {
@@ -231,10 +231,11 @@ std::vector<RedisDirective> expand_groups() {
 
 }  // namespace
 
-std::string RedisDirective::check(std::string_view value, const Config& config) const {
-  return is_unsafe != nullptr && is_unsafe(resp::lower_case(value), config)
-             ? "is not supported, and ignoring it would be unsafe: " + std::string(advice)
-             : "";
+Result<> RedisDirective::check(std::string_view value, const Config& config) const {
+  if (is_unsafe != nullptr && is_unsafe(resp::lower_case(value), config)) {
+    return make_error("is not supported, and ignoring it would be unsafe: " + std::string(advice));
+  }
+  return {};
 }
 
 std::span<const RedisDirective> redis_directives() {

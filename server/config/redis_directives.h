@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "server/config/config.h"
 
 namespace kindred::config {
@@ -21,9 +22,9 @@ struct RedisDirective {
   bool (*is_unsafe)(std::string_view value, const Config& config) = nullptr;
   bool is_repeatable = false;  // If so, a later line does not override an earlier one.
 
-  /// Returns an error worded to follow "directive 'name' ", or an empty string if `value` can be
-  /// ignored. The error never contains the value.
-  std::string check(std::string_view value, const Config& config) const;
+  /// Fails unless `value` can be ignored. The error is worded to follow "directive 'name' ", and
+  /// never contains the value.
+  Result<> check(std::string_view value, const Config& config) const;
 };
 
 std::span<const RedisDirective> redis_directives();

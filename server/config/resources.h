@@ -1,15 +1,29 @@
-// Divides memory, CPU cores and file descriptors among the parts of a node. See
-// docs/design/runtime.md.
+// Finds the limits that the machine or a container imposes on this process, and divides memory, CPU
+// cores and file descriptors among the parts of a node. See docs/design/runtime.md.
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
+
 #include "server/config/config.h"
 
 namespace kindred::config {
+
+/// Returns the machine's RAM, or the lowest memory limit of the process's cgroup and its ancestors.
+/// `root` is the directory that contains proc/ and sys/.
+uint64_t usable_memory_bytes(const std::filesystem::path& root = "/");
+
+/// Returns the lowest CPU quota of the process's cgroup and its ancestors, rounded up to whole
+/// cores, or UINT64_MAX if there is none.
+uint64_t cpu_quota_cores(const std::filesystem::path& root = "/");
+
+/// Returns the number of cores that both the CPU affinity and the CPU quota allow. It is at
+/// least 1.
+uint32_t usable_cores();
 
 /// The smallest memory-budget that may be configured.
 inline constexpr uint64_t kMemoryBudgetMin = uint64_t{128} << 20;

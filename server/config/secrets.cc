@@ -6,7 +6,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "server/config/directive_setters.h"
+#include "protocol/resp/ascii.h"
+#include "server/io/address.h"
 
 namespace kindred::config {
 namespace {
@@ -49,50 +50,65 @@ bool is_secret_word(const std::string& directive, const std::string& previous,
     return word.find_first_of("><#!") == 0;  // These ACL rules hold a password or its hash.
   }
   if (directive == "storage-engine-setting") {
-    return directive_setters::without_secret(previous, word) != word;
+    return without_secret(previous, word) != word;
   }
   return secret_member(directive) != nullptr || directive == "masterauth" ||
          directive == "primaryauth" || directive == "tls-client-key-file-pass" ||
          directive == "rename-command";
 }
 
-std::string read_secret(std::string_view directive, bool may_be_empty, Secret* secret) {
+Result<> read_secret(std::string_view directive, bool may_be_empty, Secret* secret) {
   constexpr std::streamsize kBytesMax = 16 * 1024;
   if (secret->file.empty()) {
-    return "";
+    return {};
   }
   const std::string subject =
       "directive '" + std::string(directive) + "-file': '" + secret->file + "' ";
   std::string text(kBytesMax + 1, '\0');
   std::ifstream stream(secret->file, std::ios::binary);
   if (!stream || stream.read(text.data(), kBytesMax + 1).bad()) {
-    return subject + "can't be read: " + std::strerror(errno);
+    return make_error(subject + "can't be read: " + std::strerror(errno));
   }
   text.resize(static_cast<size_t>(stream.gcount()));
   text.erase(text.find_last_not_of("\r\n") + 1);
   // An empty file is an error, because a truncated file would otherwise turn authentication off.
   if (stream.gcount() > kBytesMax || (text.empty() && !may_be_empty)) {
-    return subject + "is empty or larger than 16 KB; write the secret into it, and nothing else";
+    return make_error(subject +
+                      "is empty or larger than 16 KB; write the secret into it, and nothing else");
   }
   secret->value = std::move(text);
-  return "";
+  return {};
 }
 
-std::string read_directive_secrets(bool skips_pipes, Config* config) {
+Result<> read_directive_secrets(bool skips_pipes, Config* config) {
   for (const SecretDirective& directive : kSecretDirectives) {
     Secret& secret = config->*directive.member;
     if (std::error_code missing; skips_pipes && std::filesystem::is_other(secret.file, missing)) {
       continue;
     }
-    if (std::string error = read_secret(directive.name, directive.may_be_empty, &secret);
-        !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(read_secret(directive.name, directive.may_be_empty, &secret));
   }
   return check_cluster_secrets(*config);
 }
 
 }  // namespace
+
+std::string without_secret(const std::string& name, const std::string& value) {
+  constexpr std::string_view kRedacted = "(redacted)";
+  for (const std::string_view secret : {"pass", "secret", "token"}) {
+    if (resp::lower_case(name).find(secret) != std::string::npos) {
+      return std::string(kRedacted);
+    }
+  }
+  // Redact the password in a URL of the form scheme://user:password@host.
+  const size_t authority = value.find("://");
+  const size_t at = value.rfind('@');
+  if (authority == std::string::npos || at == std::string::npos || at < authority) {
+    return value;
+  }
+  const size_t colon = value.find(':', authority + 3);
+  return colon < at ? value.substr(0, colon + 1).append(kRedacted).append(value.substr(at)) : value;
+}
 
 Secret Config::*secret_member(std::string_view directive) {
   const auto* const found = std::ranges::find(kSecretDirectives, directive, &SecretDirective::name);
@@ -128,10 +144,11 @@ void hide_secret_arguments(std::span<char*> arguments) {
   }
 }
 
-std::string apply_environment(const Environment& environment, Config* config) {
+Result<> apply_environment(const Environment& environment, Config* config) {
   for (const auto& [variable, text] : environment) {
     if (environment.contains(variable + std::string(kFileSuffix))) {
-      return "environment: " + variable + " is also given as a _FILE variable; unset one of them";
+      return make_error("environment: " + variable +
+                        " is also given as a _FILE variable; unset one of them");
     }
     const std::string name = directive_of_variable(variable);
     const Secret given =
@@ -142,15 +159,12 @@ std::string apply_environment(const Environment& environment, Config* config) {
       config->engine_secrets[name.substr(kEnginePrefix.size())] = given;
     }
   }
-  return "";
+  return {};
 }
 
-std::string read_secret_files(Config* config) {
+Result<> read_secret_files(Config* config) {
   for (auto& entry : config->engine_secrets) {
-    if (std::string error = read_secret("storage-engine-setting", false, &entry.second);
-        !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(read_secret("storage-engine-setting", false, &entry.second));
     std::erase_if(config->engine_settings,
                   [&](const auto& setting) { return setting.first == entry.first; });
     config->engine_settings.emplace_back(entry.first, entry.second.value);
@@ -158,23 +172,48 @@ std::string read_secret_files(Config* config) {
   return read_directive_secrets(/*skips_pipes=*/false, config);
 }
 
-std::string reread_secret_files(Config* config) {
+Result<> reread_secret_files(Config* config) {
   return read_directive_secrets(/*skips_pipes=*/true, config);
 }
 
-std::string check_cluster_secrets(const Config& config) {
+Result<> check_cluster_secrets(const Config& config) {
   const std::string& secret = config.cluster_secret.value;
   const std::string& alternate = config.cluster_secret_alternate.value;
   const auto is_short = [](const std::string& text) {
     return !text.empty() && text.size() < kClusterSecretBytesMin;
   };
   if (is_short(secret) || is_short(alternate)) {
-    return "cluster-secret and cluster-secret-alternate must have at least 16 characters; generate "
-           "one with 'openssl rand -hex 32'";
+    return make_error(
+        "cluster-secret and cluster-secret-alternate must have at least 16 characters; generate "
+        "one with 'openssl rand -hex 32'");
   }
-  return secret.empty() && !alternate.empty()
-             ? "cluster-secret-alternate needs a cluster-secret; set that too"
-             : "";
+  if (secret.empty() && !alternate.empty()) {
+    return make_error("cluster-secret-alternate needs a cluster-secret; set that too");
+  }
+  return {};
+}
+
+std::string_view why_peer_port_is_closed(const Config& config) {
+  if (config.client_port() == 0 && config.peer_port == 0) {
+    return "a node without a TCP port for clients needs the directive 'peer-port' to be in a "
+           "cluster";
+  }
+  if (!config.cluster_secret.value.empty()) {
+    return {};
+  }
+  if (!std::ranges::all_of(config.bind, io::is_loopback)) {
+    return "a cluster with 'bind' beyond loopback needs a cluster-secret, or anyone who can reach "
+           "the peer port could join it";
+  }
+  if (config.tls_peers) {
+    return "a cluster with tls-peers needs a cluster-secret, or anyone with a certificate from the "
+           "same authority could join it";
+  }
+  if (config.port == 0 && config.tls_port != 0 && config.tls_auth_clients == TlsClients::kYes) {
+    return "a cluster whose clients must present certificates needs a cluster-secret, or anyone "
+           "who can reach the peer port could join it";
+  }
+  return {};
 }
 
 }  // namespace kindred::config

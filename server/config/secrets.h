@@ -5,12 +5,12 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "server/config/config.h"
 
 namespace kindred::config {
 
-// Functions that return a string return an error message that contains no secret, or an empty
-// string on success. See docs/design/runtime.md.
+// The errors of these functions contain no secret. See docs/design/runtime.md.
 
 inline constexpr size_t kClusterSecretBytesMin = 16;
 
@@ -20,18 +20,29 @@ using Environment = std::map<std::string, std::string>;
 /// Returns the member that a directive such as "requirepass" sets, or null if it is not a secret.
 Secret Config::*secret_member(std::string_view directive);
 
+/// Returns the value of a storage engine setting with any password redacted.
+std::string without_secret(const std::string& name, const std::string& value);
+
 /// Returns the non-empty variables of the null-terminated array that configure secrets, and
 /// overwrites their values in the array, where `ps e` would show them.
 Environment take_secret_variables(char** variables);
 /// Overwrites the secrets in the process's arguments, where `ps` would show them.
 void hide_secret_arguments(std::span<char*> arguments);
 
-[[nodiscard]] std::string apply_environment(const Environment& environment, Config* config);
+Result<> apply_environment(const Environment& environment, Config* config);
 /// Reads the secrets that come from files, at startup.
-[[nodiscard]] std::string read_secret_files(Config* config);
+Result<> read_secret_files(Config* config);
 /// Reads those files again, except for pipes and engine settings. `config` is unspecified after an
 /// error.
-[[nodiscard]] std::string reread_secret_files(Config* config);
-[[nodiscard]] std::string check_cluster_secrets(const Config& config);
+Result<> reread_secret_files(Config* config);
+Result<> check_cluster_secrets(const Config& config);
+
+inline constexpr std::string_view kUsersNeedSecret =
+    "a cluster with a password or ACL users needs a cluster-secret, or anyone who can reach the "
+    "peer port could join it; stop all nodes and start them with the same cluster-secret, such as "
+    "the output of 'openssl rand -hex 32'";
+
+/// Returns why the node must run alone, without a peer port, or an empty string if it opens one.
+std::string_view why_peer_port_is_closed(const Config& config);
 
 }  // namespace kindred::config

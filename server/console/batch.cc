@@ -1,7 +1,9 @@
 #include "server/console/batch.h"
 
 #include <algorithm>
+#include <charconv>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/base64.h"
@@ -52,64 +54,103 @@ std::optional<std::string> argument_of(const nlohmann::json& value) {
              : std::nullopt;
 }
 
-std::string write_command(const nlohmann::json& command, const commands::CommandRenames& renames,
-                          resp::ReplyWriter& out) {
+Result<> write_command(const nlohmann::json& command, const commands::CommandRenames& renames,
+                       resp::ReplyWriter& out) {
   if (!command.is_array() || command.empty()) {
-    return "Each command must be an array with at least one element.";
+    return make_error("Each command must be an array with at least one element.");
   }
   std::vector<std::string> words;
   out.array(command.size());
   for (const nlohmann::json& value : command) {
     std::optional<std::string> word = argument_of(value);
     if (!word) {
-      return R"(Each argument must be a string, an integer or {"$base64": "..."}.)";
+      return make_error(R"(Each argument must be a string, an integer or {"$base64": "..."}.)");
     }
     out.bulk(words.emplace_back(std::move(*word)));
   }
   const std::vector<std::string_view> args(words.begin(), words.end());
   const commands::CommandSpec* spec = renames.find_requested(args);
   if (spec != nullptr && spec->accepts_arg_count(args.size()) && needs_connection(*spec, args)) {
-    return "The command '" + std::string(spec->name) +
-           "' needs a connection of its own; use a Redis client. No command was run.";
+    return make_error("The command '" + std::string(spec->name) +
+                      "' needs a connection of its own; use a Redis client. No command was run.");
   }
-  return "";
+  return {};
 }
 
 }  // namespace
 
-std::string parse_batch(std::string_view body, const commands::CommandRenames& renames,
-                        uint32_t databases, Batch* batch) {
+void ReplyClipper::feed(std::string_view bytes, std::string* out) {
+  while (!bytes.empty()) {
+    size_t used = 0;
+    if (to_copy_ > 0) {
+      used = std::min(to_copy_, bytes.size());
+      out->append(bytes.substr(0, used));
+      to_copy_ -= used;
+    } else if (to_skip_ > 0) {
+      used = std::min(to_skip_, bytes.size());
+      to_skip_ -= used;
+    } else {
+      used = std::min(bytes.find('\n'), bytes.size() - 1) + 1;
+      line_.append(bytes.substr(0, used));
+      if (line_.back() == '\n') {
+        end_line(out);
+      }
+    }
+    bytes.remove_prefix(used);
+  }
+}
+
+// The line break after a string passes through here as an empty line.
+void ReplyClipper::end_line(std::string* out) {
+  const char type = line_.front();
+  if (type == '$' || type == '=' || type == '!') {
+    std::from_chars(line_.data() + 1, line_.data() + line_.size(), to_copy_);
+  }
+  if (type == '$' && to_copy_ > limit_) {
+    line_ = "%2\r\n+length\r\n:" + std::to_string(to_copy_) + "\r\n+head\r\n$" +
+            std::to_string(limit_) + "\r\n";
+    to_skip_ = to_copy_ - limit_;
+    to_copy_ = limit_;
+  }
+  out->append(line_);
+  line_.clear();
+}
+
+Result<Batch> parse_batch(std::string_view body, const commands::CommandRenames& renames,
+                          uint32_t databases) {
   if (count_values(body) > Batch::kValuesMax) {
-    return "The request has more than " + std::to_string(Batch::kValuesMax) + " values; split it.";
+    return make_error("The request has more than " + std::to_string(Batch::kValuesMax) +
+                      " values; split it.");
   }
   // Never copy these values. Copying is recursive, and the client chooses how deeply they nest.
   const auto json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
   const auto list = json.find("commands");
   if (list == json.end() || !list->is_array() || list->size() > Batch::kCommandsMax) {
-    return R"(The body must be JSON such as {"db": 0, "commands": [["GET", "key"]]}, with at most )" +
-           std::to_string(Batch::kCommandsMax) + " commands.";
+    return make_error(
+        R"(The body must be JSON such as {"db": 0, "commands": [["GET", "key"]]}, with at most )" +
+        std::to_string(Batch::kCommandsMax) + " commands.");
   }
+  Batch batch;
   if (const auto database = json.find("db"); database != json.end()) {
     if (!database->is_number_unsigned() || database->get<uint64_t>() >= databases) {
-      return "The database must be a number from 0 to " + std::to_string(databases - 1) + ".";
+      return make_error("The database must be a number from 0 to " + std::to_string(databases - 1) +
+                        ".");
     }
-    batch->database = database->get<uint8_t>();
+    batch.database = database->get<uint8_t>();
   }
   if (const auto clip = json.find("clip"); clip != json.end()) {
     if (!clip->is_number_unsigned()) {
-      return R"("clip" must be a number of bytes.)";
+      return make_error(R"("clip" must be a number of bytes.)");
     }
-    batch->clip = clip->get<size_t>();
+    batch.clip = clip->get<size_t>();
   }
   resp::ReplyWriter out(resp::RespVersion::kResp3);
   for (const nlohmann::json& command : *list) {
-    if (std::string error = write_command(command, renames, out); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(write_command(command, renames, out));
   }
-  batch->count = list->size();
-  batch->requests = out.view();
-  return "";
+  batch.count = list->size();
+  batch.requests = out.view();
+  return batch;
 }
 
 admin::HttpResponse batch_response(std::string_view output, size_t count) {
@@ -128,6 +169,52 @@ admin::HttpResponse batch_response(std::string_view output, size_t count) {
     admin::append_json(reply, &json);
   }
   return admin::json_response(std::move(json) + "]}");
+}
+
+SessionPipe::SessionPipe(io::Loop& loop, std::string requests, ReplyClipper clipper,
+                         std::function<void(Output)> done)
+    : loop_(loop),
+      requests_(std::move(requests)),
+      clipper_(std::move(clipper)),
+      done_(std::move(done)) {}
+
+bool SessionPipe::start(int socket) {
+  connection_ = io::TcpConnection::adopt(loop_, socket, *this, /*keepalive_s=*/0);
+  if (connection_ == nullptr) {
+    return false;
+  }
+  deadline_.start(kTimeoutMs);
+  send_rest();
+  return true;
+}
+
+void SessionPipe::send_rest() {
+  while (!connection_->draining()) {
+    if (sent_ == requests_.size()) {
+      return connection_->finish_sending();
+    }
+    sent_ += connection_->send(std::string_view(requests_).substr(sent_));
+  }
+}
+
+void SessionPipe::received(size_t bytes) {
+  clipper_.feed({buffer_.data(), bytes}, &output_);
+  if (output_.size() + clipper_.pending() > kOutputBytesMax) {
+    finish(admin::refusal(413,
+                          "The replies exceed 4 MB; request less data, or use a "
+                          "Redis client. The commands may have taken effect."));
+  }
+}
+
+void SessionPipe::time_out() {
+  finish(admin::refusal(
+      504, "The commands did not finish within 30 seconds, but may still take effect."));
+}
+
+void SessionPipe::finish(Output result) {
+  deadline_.stop();
+  connection_.reset();
+  std::exchange(done_, nullptr)(std::move(result));
 }
 
 }  // namespace kindred::console

@@ -4,16 +4,18 @@
 #include <nlohmann/json.hpp>
 
 #include "protocol/command/command_table.h"
-#include "server/admin/browser_checks.h"
+#include "server/admin/pages.h"
 #include "server/console/embedded_files.h"
 
 namespace kindred::console {
 
 namespace {
 
+using admin::Checked;
 using admin::HttpRequest;
 using admin::HttpResponse;
 using admin::plain_response;
+using admin::refusal;
 using admin::Respond;
 
 /// Longer output is converted to JSON on a background thread.
@@ -36,9 +38,7 @@ const EmbeddedFile* find_file(std::string_view path) {
 }
 
 admin::Route route_to_file(const EmbeddedFile* file, const HttpRequest& request) {
-  if (auto refusal = admin::check_read_only(request)) {
-    return *refusal;
-  }
+  KINDRED_TRY(admin::check_read_only(request));
   return [file](const HttpRequest&, const Respond& respond) {
     respond({.content_type = std::string(file->content_type),
              .body = std::string(file->bytes),
@@ -56,15 +56,14 @@ bool needs_tls(const io::SocketAddress& client, const config::Config& config) {
   return has_only_tls_clients || config.admin_tls_port != 0;
 }
 
-std::optional<HttpResponse> check_available(const HttpRequest& request,
-                                            const config::Config& config) {
+Checked<> check_available(const HttpRequest& request, const config::Config& config) {
   if (!config.admin_console) {
-    return plain_response(403, "The console is disabled. Set admin-console to yes to enable it.");
+    return refusal(403, "The console is disabled. Set admin-console to yes to enable it.");
   }
   if (!request.uses_tls && needs_tls(request.client, config)) {
-    return plain_response(403,
-                          "This node serves the console only with TLS. Use https:// and the port "
-                          "that the admin-tls-port directive sets.");
+    return refusal(403,
+                   "This node serves the console only with TLS. Use https:// and the port "
+                   "that the admin-tls-port directive sets.");
   }
   return admin::check_host(request, config);
 }
@@ -89,14 +88,60 @@ std::optional<admin::BasicCredentials> parse_credentials(std::string_view body) 
 
 }  // namespace
 
+std::string Logins::add(const std::string& user, std::string_view password, uint64_t now_ms) {
+  constexpr unsigned kTokenBits = 256;
+  std::erase_if(logins_, [&](const auto& entry) { return entry.second.has_expired(now_ms); });
+  make_room_for(user);
+  std::string token = access::random_password(kTokenBits);
+  logins_.emplace(access::digest_of(token),
+                  Login{user, access::digest_of(password), now_ms, now_ms});
+  return token;
+}
+
+std::optional<std::string> Logins::use(std::string_view token, uint64_t now_ms) {
+  const auto found = logins_.find(access::digest_of(token));
+  if (found == logins_.end() || found->second.has_expired(now_ms)) {
+    return std::nullopt;
+  }
+  found->second.used_ms = now_ms;
+  return found->second.user;
+}
+
+void Logins::revoke_invalid(const access::Users& users) {
+  std::erase_if(logins_, [&](const auto& entry) {
+    const std::shared_ptr<const access::User> user = users.find(entry.second.user);
+    return user == nullptr || !user->is_enabled() ||
+           (!user->needs_no_password() &&
+            std::ranges::count(user->passwords(), entry.second.password) == 0);
+  });
+}
+
+void Logins::make_room_for(const std::string& user) {
+  size_t count = 0;
+  auto oldest = logins_.end();
+  for (auto it = logins_.begin(); it != logins_.end(); ++it) {
+    if (it->second.user != user) {
+      continue;
+    }
+    ++count;
+    if (oldest == logins_.end() || it->second.used_ms < oldest->second.used_ms) {
+      oldest = it;
+    }
+  }
+  if (count >= kPerUserMax) {
+    logins_.erase(oldest);
+  }
+}
+
 std::optional<admin::Route> Console::route(const HttpRequest& request) {
   const Endpoint endpoint = find_endpoint(request.path);
   const EmbeddedFile* file = find_file(request.path);
   if (endpoint == nullptr && file == nullptr) {
     return std::nullopt;
   }
-  if (auto refusal = check_available(request, ports_.current_access().config)) {
-    return *refusal;
+  if (const Checked<> available = check_available(request, ports_.current_access().config);
+      !available) {
+    return admin::Route(make_error(available.error()));
   }
   return file != nullptr ? route_to_file(file, request) : route_to(endpoint, request);
 }
@@ -115,21 +160,17 @@ Console::Endpoint Console::find_endpoint(std::string_view path) {
 
 admin::Route Console::route_to(Endpoint endpoint, const HttpRequest& request) {
   if (request.method != "POST") {
-    HttpResponse response = plain_response(405, "The API supports only POST.");
-    response.extra = "Allow: POST\r\n";
-    return response;
+    return refusal(405, "The API supports only POST.", "Allow: POST\r\n");
   }
-  if (auto refusal = admin::check_origin(request)) {
-    return *refusal;
-  }
+  KINDRED_TRY(admin::check_origin(request));
   const bool is_batch = endpoint == &Console::run_commands;
   if (is_batch && user_of(request.token) == nullptr) {
-    return login_required();
+    return make_error(login_required());
   }
   if (const size_t limit = is_batch ? kBatchBytesMax : kLoginBytesMax;
       request.content_length > limit) {
-    return plain_response(413, "The request exceeds " + std::to_string(limit) +
-                                   " bytes; send less, or use a Redis client.");
+    return refusal(413, "The request exceeds " + std::to_string(limit) +
+                            " bytes; send less, or use a Redis client.");
   }
   return admin::Handler(std::bind_front(endpoint, this));
 }
@@ -161,8 +202,8 @@ void Console::log_in(const HttpRequest& request, const Respond& respond) {
   }
   const admin::AdminAccess current = ports_.current_access();
   const auto result = current.passwords.check(request, *given, current.users, current.now_ms);
-  if (const auto* refusal = std::get_if<HttpResponse>(&result)) {
-    return respond(*refusal);
+  if (!result) {
+    return respond(result.error());
   }
   ports_.log_login(request, given->user);
   logins_.remove(request.token);
@@ -183,25 +224,24 @@ void Console::run_commands(const HttpRequest& request, const Respond& respond) {
     return respond(login_required());
   }
   const commands::CommandRenames& renames = ports_.current_access().config.renames;
-  Batch batch;
-  if (const std::string error = parse_batch(request.body, renames, ports_.database_count(), &batch);
-      !error.empty()) {
-    return respond(plain_response(400, error));
+  Result<Batch> batch = parse_batch(request.body, renames, ports_.database_count());
+  if (!batch) {
+    return respond(plain_response(400, batch.error()));
   }
-  if (batch.database != 0 && renames.original("select") != "select") {
+  if (batch->database != 0 && renames.original("select") != "select") {
     return respond(plain_response(403, "SELECT is renamed or disabled; use database 0."));
   }
-  if (!may_select(*user, batch.database)) {
+  if (!may_select(*user, batch->database)) {
     return respond(
         plain_response(403, "This user needs permission for SELECT to use this database."));
   }
   const std::optional<int> socket = batches_.size() < kBatchesMax
-                                        ? ports_.open_session(request, user, batch.database)
+                                        ? ports_.open_session(request, user, batch->database)
                                         : std::nullopt;
   if (!socket) {
     return respond(node_busy());
   }
-  start_batch(*socket, std::move(batch), respond);
+  start_batch(*socket, std::move(*batch), respond);
 }
 
 void Console::start_batch(int socket, Batch batch, const Respond& respond) {
@@ -218,11 +258,11 @@ void Console::start_batch(int socket, Batch batch, const Respond& respond) {
   }
 }
 
-void Console::finish_batch(size_t count, const Respond& respond, SessionPipe::Result result) {
-  if (const auto* failure = std::get_if<HttpResponse>(&result)) {
-    return respond(*failure);
+void Console::finish_batch(size_t count, const Respond& respond, SessionPipe::Output result) {
+  if (!result) {
+    return respond(result.error());
   }
-  auto& output = std::get<std::string>(result);
+  std::string& output = *result;
   if (output.size() <= kInlineOutputBytesMax) {
     return respond(batch_response(output, count));
   }

@@ -1,8 +1,10 @@
 #include "server/io/allocator.h"
 
 #include <jemalloc/jemalloc.h>
-
 #include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
 #include <fstream>
 #include <string_view>
 
@@ -79,6 +81,27 @@ void purge_allocator() {
     const std::string name = "arena." + std::to_string(MALLCTL_ARENAS_ALL) + ".purge";
     mallctl(name.c_str(), nullptr, nullptr, nullptr, 0);
   }
+}
+
+PageReleaser::PageReleaser(uint64_t budget_bytes) : budget_bytes_(budget_bytes) {
+  thread_.post([this] { check(); });
+}
+
+void PageReleaser::check() {
+  constexpr uint64_t kFastestGrowthBytesPerMs = 2 << 20;
+  const uint64_t resident = resident_bytes();
+  lowest_ = std::min(lowest_, resident);
+  // If live data alone is above the threshold, releasing again helps only after further growth.
+  const uint64_t threshold = std::max(budget_bytes_ / 3 * 2, lowest_ + budget_bytes_ / 32);
+  uint64_t pause_ms = 0;
+  if (resident >= threshold) {
+    purge_allocator();
+    lowest_ = resident_bytes();
+  } else {
+    pause_ms = std::clamp<uint64_t>((threshold - resident) / kFastestGrowthBytesPerMs, 10, 10'000);
+  }
+  thread_.post_at(BackgroundThread::Clock::now() + std::chrono::milliseconds(pause_ms),
+                  [this] { check(); });
 }
 
 }  // namespace kindred::io

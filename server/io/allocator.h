@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <string>
 
+#include "server/io/background_thread.h"
+
 namespace kindred::io {
 
 struct AllocatorStats {
@@ -24,5 +26,20 @@ std::string allocator_report();
 void purge_allocator();
 /// Returns the process's resident memory, whichever allocator it uses.
 uint64_t resident_bytes();
+
+/// The allocator keeps freed pages for about a second, which under load can amount to hundreds of
+/// megabytes. This class runs a thread that releases them at once when resident memory approaches a
+/// budget.
+class PageReleaser {
+ public:
+  explicit PageReleaser(uint64_t budget_bytes);
+
+ private:
+  void check();
+
+  const uint64_t budget_bytes_;
+  uint64_t lowest_ = 0;  // The lowest resident size since pages were last released.
+  BackgroundThread thread_;
+};
 
 }  // namespace kindred::io

@@ -8,25 +8,11 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
+#include "server/io/address.h"
 #include "server/io/loop.h"
 
 namespace kindred::io {
-
-/// A numeric IPv4 or IPv6 address and a port, or the absolute path of a Unix socket and port 0.
-struct SocketAddress {
-  std::string host;
-  uint16_t port = 0;
-
-  bool is_unix() const { return host.starts_with('/'); }
-};
-
-/// Formats an address as "127.0.0.1:7001" or "[::1]:7001".
-std::string to_text(const SocketAddress& address);
-/// Resolves a host name to a numeric address, or returns an empty string on failure. This call
-/// blocks.
-std::string resolve_host(const std::string& host);
-/// Returns whether an address is a loopback address, including IPv4-mapped ones (::ffff:127.0.0.1).
-bool is_loopback(const std::string& numeric_host);
 
 /// The reason that TcpHandler::closed() receives if nothing listens at the dialed address.
 inline constexpr std::string_view kConnectionRefused = "connection refused";
@@ -88,10 +74,9 @@ class TcpConnection final : public Connection {
   static std::unique_ptr<TcpConnection> adopt(Loop& loop, int socket, TcpHandler& handler,
                                               uint32_t keepalive_s = kKeepaliveS);
   /// Starts connecting from `local_host` to `remote` and reports the result through connected() or
-  /// closed(). Returns null and sets `error` if the attempt cannot be started.
+  /// closed(). Returns null if the attempt cannot be started.
   static std::unique_ptr<TcpConnection> dial(Loop& loop, const std::string& local_host,
-                                             const SocketAddress& remote, TcpHandler& handler,
-                                             std::string* error);
+                                             const SocketAddress& remote, TcpHandler& handler);
   ~TcpConnection() override;
   TcpConnection(const TcpConnection&) = delete;
   TcpConnection& operator=(const TcpConnection&) = delete;
@@ -114,18 +99,18 @@ class TcpConnection final : public Connection {
 /// Accepts TCP or Unix socket connections and passes their sockets to a callback.
 class TcpListener {
  public:
-  /// Starts listening, on any free port if the port is 0. Returns null and sets `error` on failure.
+  /// Starts listening, on any free port if the port is 0.
   /// `on_socket` takes ownership of each socket. Unless `ipv6_only` is set, the system may let "::"
   /// accept IPv4 connections too.
-  static std::unique_ptr<TcpListener> open(Loop& loop, const SocketAddress& address,
-                                           std::function<void(int)> on_socket, std::string* error,
-                                           bool ipv6_only = false);
+  static Result<std::unique_ptr<TcpListener>> open(Loop& loop, const SocketAddress& address,
+                                                   std::function<void(int)> on_socket,
+                                                   bool ipv6_only = false);
   /// Like open(), for a Unix socket, which the destructor removes. An existing file is replaced
   /// only if it is a socket on which nothing listens. If `mode` is 0, the umask sets the
   /// permissions.
-  static std::unique_ptr<TcpListener> open_unix(Loop& loop, const std::string& path, uint32_t mode,
-                                                std::function<void(int)> on_socket,
-                                                std::string* error);
+  static Result<std::unique_ptr<TcpListener>> open_unix(Loop& loop, const std::string& path,
+                                                        uint32_t mode,
+                                                        std::function<void(int)> on_socket);
   ~TcpListener();
   TcpListener(const TcpListener&) = delete;
   TcpListener& operator=(const TcpListener&) = delete;
@@ -138,12 +123,6 @@ class TcpListener {
   Handle* handle_;
   SocketAddress address_;
 };
-
-/// Returns the local address of a socket. The host is empty on failure.
-SocketAddress address_of(int socket);
-/// Returns the remote address of a connected socket, or the path of a Unix socket. The host is
-/// empty on failure.
-SocketAddress peer_of(int socket);
 
 /// Rejects a connection by sending `message` without blocking and closing the socket.
 void refuse_socket(int socket, std::string_view message);

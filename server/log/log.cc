@@ -87,14 +87,7 @@ ssize_t write_json_error(void* stream, const char* bytes, size_t size) {
 
 }  // namespace
 
-std::unique_ptr<Log> Log::open(config::LogVerbosity level, const std::string& file,
-                               std::string* error, config::LogFormat format) {
-  std::unique_ptr<Log> log(new Log(level, file, format));
-  *error = log->open_file();
-  return error->empty() ? std::move(log) : nullptr;
-}
-
-std::string Log::open_file() {
+Result<> Log::open() {
   spdlog::sink_ptr target;
   try {
     if (file_.empty()) {
@@ -103,18 +96,18 @@ std::string Log::open_file() {
       target = std::make_shared<spdlog::sinks::basic_file_sink_st>(file_);
     }
   } catch (const spdlog::spdlog_ex& failed) {
-    return failed.what();
+    return make_error(failed.what());
   }
   const std::lock_guard lock(mutex_);
   logger_ = std::make_shared<spdlog::logger>("kindred", target);
   logger_->set_pattern(is_json_ ? "%v" : "%P:M %d %b %Y %H:%M:%S.%e %v");
   logger_->flush_on(spdlog::level::trace);
-  return "";
+  return {};
 }
 
 void Log::reopen() {
-  if (const std::string error = open_file(); !error.empty()) {
-    warning("Could not reopen the log file; correct this and send SIGHUP again: " + error);
+  if (const Result<> opened = open(); !opened) {
+    warning("Could not reopen the log file; correct this and send SIGHUP again: " + opened.error());
   }
 }
 

@@ -6,7 +6,9 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "replication/base/result.h"
 #include "server/access/rate_meter.h"
 #include "server/config/config.h"
 
@@ -20,11 +22,12 @@ namespace kindred::logging {
 /// flushed immediately. All methods may be called from any thread.
 class Log {
  public:
-  /// Opens a log that writes to `file`, or to standard output if `file` is empty. Returns null and
-  /// sets `error` if the file cannot be opened for writing.
-  static std::unique_ptr<Log> open(config::LogVerbosity level, const std::string& file,
-                                   std::string* error,
-                                   config::LogFormat format = config::LogFormat::kText);
+  /// The log writes to `file`, or to standard output if `file` is empty.
+  Log(config::LogVerbosity level, std::string file, config::LogFormat format)
+      : level_(level), file_(std::move(file)), is_json_(format == config::LogFormat::kJson) {}
+
+  /// Must succeed once before anything is written.
+  Result<> open();
 
   /// Opens the file again by name, because it may have been rotated. If that fails, this logs a
   /// warning and keeps the previous file.
@@ -43,11 +46,6 @@ class Log {
              std::string_view command);
 
  private:
-  Log(config::LogVerbosity level, std::string file, config::LogFormat format)
-      : level_(level), file_(std::move(file)), is_json_(format == config::LogFormat::kJson) {}
-
-  /// Returns an error message, or an empty string on success.
-  std::string open_file();
   void append(std::string_view line);
 
   std::atomic<config::LogVerbosity> level_;

@@ -18,7 +18,6 @@
 
 #include "protocol/command/command_table.h"
 #include "replication/membership/protocol_version.h"
-#include "server/config/cluster_directives.h"
 #include "server/config/resources.h"
 #include "server/io/allocator.h"
 #include "server/io/loop.h"
@@ -121,7 +120,7 @@ void clients_section(const NodeMetrics& node, Writer& out) {
 
 void memory_section(const NodeMetrics& node, Writer& out) {
   const ProcessMetrics process = process_metrics();
-  const CacheSettings cache = config::cache_settings(*node.config);
+  const CacheSettings cache = node.config->cache;
   const config::MemoryPlan plan = config::memory_plan(*node.config);
   const uint64_t data_bytes = node.sum(&EngineStats::data_bytes);
   const uint64_t lua_bytes = node.sum(&WorkerMetrics::lua_bytes);

@@ -37,37 +37,32 @@ AdminPort::AdminPort(const NodeContext& context, const Listeners& listeners,
       server_(context.workers.main_loop(), std::bind_front(&AdminPort::route, this),
               std::bind_front(&console::Console::is_logged_in, &console_)) {}
 
-std::string AdminPort::open() {
+Result<> AdminPort::open() {
   const config::Config& config = *context_.config;
-  std::string error;
+  const auto client_tls = [this] { return listeners_.client_tls(); };
   for (const std::string& host : config.bind) {
-    if (error.empty() && config.admin_port != 0) {
-      error = server_.listen({host, config.admin_port}, nullptr, config.ipv6_only);
+    if (config.admin_port != 0) {
+      KINDRED_TRY(server_.listen({host, config.admin_port}, nullptr, config.ipv6_only));
     }
-    if (error.empty() && config.admin_tls_port != 0) {
-      error = server_.listen(
-          {host, config.admin_tls_port}, [this] { return listeners_.client_tls(); },
-          config.ipv6_only);
+    if (config.admin_tls_port != 0) {
+      KINDRED_TRY(server_.listen({host, config.admin_tls_port}, client_tls, config.ipv6_only));
     }
   }
-  return error;
+  return {};
 }
 
 admin::Route AdminPort::route(const admin::HttpRequest& request) {
   if (listeners_.is_untrusted(request.client)) {
-    return admin::plain_response(403,
-                                 "Protected mode: only local connections are accepted until the "
-                                 "default user has a password");
+    return admin::refusal(403,
+                          "Protected mode: only local connections are accepted until the "
+                          "default user has a password");
   }
   if (std::optional<admin::Route> to_console = console_.route(request)) {
     return std::move(*to_console);
   }
-  const admin::AdminRoute to_page = admin::route_request(request, current_access());
-  if (const auto* refusal = std::get_if<admin::HttpResponse>(&to_page)) {
-    return *refusal;
-  }
-  return [this, page = std::get<admin::AdminPage>(to_page)](const admin::HttpRequest&,
-                                                            const admin::Respond& respond) {
+  const auto to_page = admin::route_request(request, current_access());
+  KINDRED_TRY(to_page);
+  return [this, page = *to_page](const admin::HttpRequest&, const admin::Respond& respond) {
     status_.render_page(page, respond);
   };
 }

@@ -17,8 +17,8 @@ class AdminPort final : private console::ConsolePorts {
   AdminPort(const NodeContext& context, const Listeners& listeners, const UserDirectory& users,
             NodeStatus& status);
 
-  /// Opens the ports that are set. Returns an error message, or an empty string on success.
-  std::string open();
+  /// Opens the ports that are set.
+  Result<> open();
   void users_changed() { console_.users_changed(); }
 
  private:

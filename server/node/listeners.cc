@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/config/listening.h"
+#include "server/config/secrets.h"
 
 namespace kindred::node {
 namespace {
@@ -27,82 +27,51 @@ constexpr uint32_t kDisplacingClientsMax = 32;
 
 }  // namespace
 
-std::string Listeners::listen() {
+Result<> Listeners::listen() {
+  const config::Config& config = *context_.config;
   io::Loop& loop = context_.workers.main_loop();
-  std::string error = load_tls(*context_.config);
-  const auto open = [&](const std::string& host, uint16_t port, std::function<void(int)> serve) {
-    if (error.empty() && port != 0) {
-      listeners_.push_back(io::TcpListener::open(loop, {host, port}, std::move(serve), &error,
-                                                 context_.config->ipv6_only));
-    }
+  KINDRED_TRY(load_tls(config));
+  const auto keep = [this](Result<std::unique_ptr<io::TcpListener>> opened) -> Result<> {
+    KINDRED_TRY(opened);
+    listeners_.push_back(std::move(*opened));
+    return {};
   };
-  for (const std::string& host : context_.config->bind) {
-    open(host, context_.config->port, [this](int socket) { accept(socket, false); });
-    open(host, context_.config->tls_port, [this](int socket) { accept(socket, true); });
-    open(host, context_.config->sentinel_port, [this](int socket) {
-      accept(socket, context_.config->announces_tls(), /*is_sentinel=*/true);
-    });
-    if (config::why_peer_port_is_closed(*context_.config).empty()) {
-      open(host, context_.config->effective_peer_port(),
-           [this](int socket) { channel_.links().serve(socket); });
+  const auto accept_plain = [this](int socket) { accept(socket, false); };
+  const std::pair<uint16_t, std::function<void(int)>> ports[] = {
+      {config.port, accept_plain},
+      {config.tls_port, [this](int socket) { accept(socket, true); }},
+      {config.sentinel_port,
+       [this](int socket) {
+         accept(socket, context_.config->announces_tls(), /*is_sentinel=*/true);
+       }},
+      {config::why_peer_port_is_closed(config).empty() ? config.effective_peer_port() : uint16_t{0},
+       [this](int socket) { channel_.links().serve(socket); }}};
+  for (const std::string& host : config.bind) {
+    for (const auto& [port, on_socket] : ports) {
+      if (port != 0) {
+        KINDRED_TRY(keep(io::TcpListener::open(loop, {host, port}, on_socket, config.ipv6_only)));
+      }
     }
   }
-  if (error.empty() && !context_.config->unixsocket.empty()) {
-    listeners_.push_back(io::TcpListener::open_unix(
-        loop, context_.config->unixsocket, context_.config->unixsocket_mode,
-        [this](int socket) { accept(socket, false); }, &error));
-  }
-  return error;
+  return config.unixsocket.empty()
+             ? Result<>()
+             : keep(io::TcpListener::open_unix(loop, config.unixsocket, config.unixsocket_mode,
+                                               accept_plain));
 }
 
-std::string load_tls_contexts(const config::Config& config, TlsContexts* contexts) {
-  if (!config.uses_tls()) {
-    return "";
-  }
-  tls::TlsFiles files;
-  files.certificate = config.tls_cert_file;
-  files.key = config.tls_key_file;
-  files.key_password = config.tls_key_file_pass.value;
-  files.authorities = config.tls_ca_cert_file;
-  files.authorities_folder = config.tls_ca_cert_dir;
-  files.allows_1_2 = config.tls_allows_1_2;
-  files.allows_1_3 = config.tls_allows_1_3;
-  files.ciphers = config.tls_ciphers;
-  files.ciphersuites = config.tls_ciphersuites;
-  const bool asks_for_certificates =
-      config.tls_peers || config.tls_auth_clients != config::TlsClients::kNo;
-  if (asks_for_certificates && files.authorities.empty() && files.authorities_folder.empty()) {
-    return "tls-ca-cert-file or tls-ca-cert-dir must be given with tls-peers, and with tls-port "
-           "or admin-tls-port unless tls-auth-clients is 'no'";
-  }
-  std::string error;
-  if (config.tls_peers) {
-    contexts->for_peers = tls::TlsContext::load(files, &error);
-  }
-  if (error.empty() && config.has_tls_clients()) {
-    files.asks_for_certificate = config.tls_auth_clients != config::TlsClients::kNo;
-    files.requires_certificate = config.tls_auth_clients == config::TlsClients::kYes;
-    contexts->for_clients = tls::TlsContext::load(files, &error);
-  }
-  return error;
-}
-
-std::string Listeners::load_tls(const config::Config& config) {
-  TlsContexts contexts;
-  std::string error = load_tls_contexts(config, &contexts);
-  if (error.empty()) {
-    client_tls_ = std::move(contexts.for_clients);
-    channel_.links().set_tls(std::move(contexts.for_peers));
-    channel_.update_watchdog();
-  }
-  return error;
+Result<> Listeners::load_tls(const config::Config& config) {
+  Result<tls::TlsContexts> contexts = tls::load_contexts(config);
+  KINDRED_TRY(contexts);
+  client_tls_ = std::move(contexts->for_clients);
+  channel_.links().set_tls(std::move(contexts->for_peers));
+  channel_.update_watchdog();
+  return {};
 }
 
 void Listeners::reload_tls() {
-  const std::string error = load_tls(*context_.config);
-  if (!error.empty()) {
+  if (const Result<> loaded = load_tls(*context_.config); !loaded) {
     context_.log.warning("Could not reload the TLS certificates; keeping the previous ones: " +
-                         error);
+                         loaded.error());
   } else if (context_.config->uses_tls()) {
     context_.log.notice("Reloaded the TLS certificates and keys");
   }

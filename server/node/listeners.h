@@ -1,23 +1,14 @@
 #pragma once
 
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
 #include "server/node/user_directory.h"
+#include "server/tls/tls_context.h"
 
 namespace kindred::node {
-
-/// Each context is null if those connections do not use TLS.
-struct TlsContexts {
-  std::shared_ptr<const tls::TlsContext> for_clients;
-  std::shared_ptr<const tls::TlsContext> for_peers;
-};
-
-/// Reads the TLS files. Returns an error message, or an empty string on success.
-std::string load_tls_contexts(const config::Config& config, TlsContexts* contexts);
 
 /// Accepts connections on the client, TLS and peer ports, and assigns clients to workers in turn.
 class Listeners {
@@ -25,12 +16,12 @@ class Listeners {
   Listeners(const NodeContext& context, PeerChannel& channel, const UserDirectory& users)
       : context_(context), channel_(channel), users_(users) {}
 
-  /// Opens the ports. Returns an error message, or an empty string on success.
-  std::string listen();
+  /// Opens the ports.
+  Result<> listen();
   void close() { listeners_.clear(); }
   /// Loads the TLS files for new connections. Existing connections are unaffected. On failure,
-  /// returns an error and changes nothing.
-  std::string load_tls(const config::Config& config);
+  /// it changes nothing.
+  Result<> load_tls(const config::Config& config);
   /// Loads the current TLS files again and logs the result.
   void reload_tls();
   /// Returns true if protected mode rejects the client: it is remote and no password is required.

@@ -9,13 +9,10 @@
 #include <vector>
 
 #include "protocol/peer/membership/node_record_codec.h"
-#include "server/config/cluster_directives.h"
-#include "server/config/listening.h"
-#include "server/config/machine.h"
 #include "server/config/resources.h"
+#include "server/config/secrets.h"
 #include "server/log/crash_report.h"
-#include "server/node/daemon.h"
-#include "server/node/service_manager.h"
+#include "server/node/process.h"
 #include "server/storage/saved_replicas.h"
 
 namespace kindred::node {
@@ -54,29 +51,31 @@ std::string client_endpoints(const config::Config& config) {
          (config.unixsocket.empty() ? "" : " and at " + config.unixsocket);
 }
 
-/// Returns an error if the node would evict keys that its own `keyspace` directives exempt.
-std::string check_eviction_exemptions(const config::Config& config, const Keyspaces& committed) {
+/// Fails if the node would evict keys that its own `keyspace` directives exempt.
+Result<> check_eviction_exemptions(const config::Config& config, const Keyspaces& committed) {
   for (const Keyspace& keyspace : config.keyspaces) {
-    if (config::cache_settings(config).evicts() && !keyspace.evict.value_or(true) &&
+    if (config.cache.evicts() && !keyspace.evict.value_or(true) &&
         is_evictable(committed, keyspace.pattern)) {
-      return "keys that match '" + keyspace.pattern +
-             "' would be evicted, because the keyspace directive applies only to a new cluster; "
-             "start without that directive and without maxmemory, run KEYSPACE SET " +
-             keyspace.pattern + " EVICT OFF, and then restore them";
+      return make_error(
+          "keys that match '" + keyspace.pattern +
+          "' would be evicted, because the keyspace directive applies only to a new cluster; "
+          "start without that directive and without maxmemory, run KEYSPACE SET " +
+          keyspace.pattern + " EVICT OFF, and then restore them");
     }
   }
-  return "";
+  return {};
 }
 
 }  // namespace
 
-Node::Node(Setup setup)
-    : version_(std::move(setup.version)),
-      resolvers_(*setup.resolvers),
-      log_(*setup.log),
-      config_(std::make_shared<const config::Config>(std::move(setup.config))),
-      worker_count_(workers_wanted(*config_, setup.engines->find(config_->storage_engine))),
-      storage_(config_, *setup.engines, worker_count_, setup.inherited, log_),
+Node::Node(const config::Config& config, std::string version, const plugins::Registry& engines,
+           const plugins::ResolverRegistry& resolvers, logging::Log& log, const NextRun& inherited)
+    : version_(std::move(version)),
+      resolvers_(resolvers),
+      log_(log),
+      config_(std::make_shared<const config::Config>(config)),
+      worker_count_(workers_wanted(config, engines.find(config.storage_engine))),
+      storage_(config_, engines, worker_count_, inherited, log_),
       record_writer_(workers_.main_loop(), *this, log_,
                      [this](const std::string& bytes) {
                        return storage_.directory().write(kNodeRecordFile, bytes);
@@ -86,24 +85,19 @@ Node::Node(Setup setup)
                       {channel_, storage_, monitor_, listeners_, membership_, users_, *access_log_,
                        notifications_, keyspaces_, memory_notices_}) {}
 
-std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
-  std::unique_ptr<Node> node(new Node(std::move(setup)));
-  *error = node->users_.load();
-  if (error->empty()) {
-    const Result<> opened =
-        node->storage_.open(std::bind_front(&Node::start_users, node.get()),
-                            std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
-    *error = opened ? "" : opened.error();
-  }
-  if (error->empty()) {
-    logging::set_reported_users(node->users_.current()->names());
-    node->make_components();
-    node->access_log_->set_entries_max(node->config_->acllog_max_len);
-    node->catalog_->load();
-    node->make_workers();
-    *error = node->listen();
-  }
-  return error->empty() ? std::move(node) : nullptr;
+Result<> Node::open() {
+  KINDRED_TRY(users_.load());
+  KINDRED_TRY(storage_.open(std::bind_front(&Node::start_users, this),
+                            std::bind_front(&StorageMonitor::between_chunks, &monitor_)));
+  logging::set_reported_users(users_.current()->names());
+  make_components();
+  access_log_->set_entries_max(config_->acllog_max_len);
+  catalog_->load();
+  make_workers();
+  channel_.require_secret(users_.current()->is_restricted());
+  channel_.open(*dispatcher_);
+  KINDRED_TRY(listeners_.listen());
+  return admin_.emplace(context_, listeners_, users_, *status_).open();
 }
 
 int Node::run() {
@@ -206,14 +200,6 @@ void Node::make_workers() {
     hub.share_scripts(catalog_->store(), log_script);
     hub.set_users(users_.current());
   }
-}
-
-std::string Node::listen() {
-  channel_.require_secret(users_.current()->is_restricted());
-  channel_.open(*dispatcher_);
-  const std::string error = listeners_.listen();
-  admin_.emplace(context_, listeners_, users_, *status_);
-  return error.empty() ? admin_->open() : error;
 }
 
 void Node::start() {
@@ -407,9 +393,9 @@ void Node::cluster_changed(const membership::ClusterConfig* before, bool replica
     runtime_config_.adopt_cluster_settings();
   }
   if (is_first) {
-    const std::string error = check_eviction_exemptions(*config_, cluster_config()->keyspaces);
-    if (!error.empty()) {
-      fatal(error);
+    if (const Result<> exempt = check_eviction_exemptions(*config_, cluster_config()->keyspaces);
+        !exempt) {
+      fatal(exempt.error());
     }
   }
   if (is_first || before->users != channel_.cluster_config()->users) {

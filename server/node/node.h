@@ -41,19 +41,13 @@ namespace kindred::node {
 /// shutdown. Each process has one, which runs on the main thread together with worker 0.
 class Node final : private MembershipListener, private TaskRunner, private UserDirectoryPorts {
  public:
-  struct Setup {
-    config::Config config;
-    std::string version;
-    /// The two registries and the log must outlive the node.
-    const plugins::Registry* engines = nullptr;
-    const plugins::ResolverRegistry* resolvers = nullptr;
-    logging::Log* log = nullptr;
-    NextRun inherited;
-  };
+  /// The two registries and the log must outlive the node.
+  Node(const config::Config& config, std::string version, const plugins::Registry& engines,
+       const plugins::ResolverRegistry& resolvers, logging::Log& log, const NextRun& inherited);
 
-  /// Locks the data directory, opens the engine and starts listening. Returns null and sets `error`
-  /// on failure.
-  static std::unique_ptr<Node> open(Setup setup, std::string* error);
+  /// Locks the data directory, opens the engine and starts listening. After a failure, the node can
+  /// only be destroyed.
+  Result<> open();
   /// Serves requests until SIGTERM, SIGINT or SHUTDOWN, or until the node leaves its cluster.
   /// Returns the process exit code.
   int run();
@@ -63,13 +57,10 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   const config::Config& current_config() const { return *config_; }
 
  private:
-  explicit Node(Setup setup);
-
   // Startup, in order.
   Result<> start_users(const membership::NodeRecord& record);
   void make_components();
   void make_workers();
-  std::string listen();
   void start();
   void write_pidfile();
   /// Runs on the thread of `worker`, once it has its first cluster configuration.

@@ -3,20 +3,14 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
-#include <fstream>
-#include <sstream>
 #include <string_view>
 
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/ascii.h"
-#include "server/config/cluster_directives.h"
 #include "server/config/directives.h"
-#include "server/config/listening.h"
+#include "server/config/load.h"
 #include "server/config/redis_directives.h"
 #include "server/config/resources.h"
-#include "server/config/rewrite.h"
 #include "server/config/secrets.h"
 #include "server/storage/files.h"
 #include "server/worker/settings.h"
@@ -24,22 +18,15 @@
 namespace kindred::node {
 namespace {
 
-/// Rewrites the configuration file. Returns an error reply, or an empty string on success. May be
-/// called from any thread.
-std::string rewrite_file(const config::Config& config) {
-  constexpr std::string_view kFailed = "ERR Rewriting config file: ";
-  const std::string& path = config.config_file;
-  std::ifstream stream(path, std::ios::binary);
-  std::ostringstream text;
-  // An empty file sets failbit, which is not an error here.
-  if (!stream || (!(text << stream.rdbuf()) && stream.bad())) {
-    return std::string(kFailed) + std::strerror(errno);
-  }
-  std::string rewritten;
-  const std::string wrong = config::rewrite_config(path, text.str(), config, &rewritten);
-  const Result<> written =
-      wrong.empty() ? storage::replace_file(path, rewritten) : make_error(wrong);
-  return written ? "" : std::string(kFailed) + written.error();
+using config::refuse_setting;
+
+/// Rewrites the configuration file. May be called from any thread.
+Result<> rewrite_file(const config::Config& config) {
+  const Result<std::string> text = config::read_config_file(config.config_file);
+  KINDRED_TRY(text);
+  const Result<std::string> rewritten = config::rewrite_config(config.config_file, *text, config);
+  KINDRED_TRY(rewritten);
+  return storage::replace_file(config.config_file, *rewritten);
 }
 
 constexpr char kRequirepassOverridden[] =
@@ -75,75 +62,59 @@ bool is_cluster_setting(const RuntimeConfig::Settings::value_type& setting) {
   return config::is_cluster_wide(setting.first);
 }
 
-std::string set_failure(const std::string& directive, const std::string& reason) {
-  return "ERR CONFIG SET failed (possibly related to argument '" + directive + "') - " + reason;
-}
-
-std::string make_room_for_clients(const config::Config& changed) {
-  const config::ClientCapacity capacity = config::reserve_descriptors(changed);
-  return capacity.advice.empty()
-             ? ""
-             : set_failure("maxclients",
-                           "The operating system is not able to handle the specified number of "
-                           "clients, try with " +
-                               std::to_string(capacity.maxclients) + ": " + capacity.advice);
-}
-
 }  // namespace
 
-void RuntimeConfig::set(worker::Requester requester, Settings settings) {
+void RuntimeConfig::set(worker::Requester requester, const Settings& settings) {
+  if (const Result<> started = try_set(requester, settings); !started) {
+    context_.workers.reply_status(requester, started.error());
+  }
+}
+
+Result<> RuntimeConfig::try_set(worker::Requester requester, const Settings& settings) {
   config::Config changed = *config_;
   if (const auto cluster = parts_.channel.cluster_config()) {
     // Quorums are checked against N, which RING REPLICAS may have raised.
     changed.replicas = std::max(changed.replicas, cluster->replicas);
   }
-  std::string error = config::set_at_runtime(changed, settings);
+  KINDRED_TRY(config::set_at_runtime(changed, settings));
   const Durability durability =
       worker::effective_durability(changed.durability, parts_.storage.capabilities());
   const bool weakens_durability = durability < parts_.storage.least_durability();
-  if (error.empty()) {
-    error = find_conflict(settings, changed, weakens_durability);
-  }
-  if (error.empty() && changed.maxclients > config_->maxclients) {
-    error = make_room_for_clients(changed);
-  }
-  if (error.empty() && !share_cluster_secret(*config_, changed) &&
-      !has_setting(settings, "cluster-secret-alternate")) {
-    error = set_failure("cluster-secret", kSecretIsolates);
-  }
-  if (error.empty() && std::ranges::any_of(settings, is_cluster_setting)) {
+  KINDRED_TRY(check_conflicts(settings, changed, weakens_durability));
+  if (std::ranges::any_of(settings, is_cluster_setting)) {
     return set_for_cluster(requester, settings, changed);
   }
-  if (error.empty() && weakens_durability) {
-    return record_durability(requester, std::move(settings), durability);
+  if (weakens_durability) {
+    record_durability(requester, settings, durability);
+    return {};
   }
-  if (error.empty()) {
-    error = update_tls(settings, changed);
+  const auto is_tls = [](const auto& setting) {
+    return resp::lower_case(setting.first).starts_with("tls-");
+  };
+  if (const auto first = std::ranges::find_if(settings, is_tls); first != settings.end()) {
+    if (const Result<> loaded = parts_.listeners.load_tls(changed); !loaded) {
+      return refuse_setting(first->first, "Unable to update TLS configuration: " + loaded.error());
+    }
   }
-  if (!error.empty()) {
-    return context_.workers.reply_status(requester, error);
-  }
-  config_ = std::make_shared<const config::Config>(std::move(changed));
-  apply(requester, settings);
+  apply(requester, settings, std::move(changed));
+  return {};
 }
 
 /// Commits the cluster-wide directives among the validated `settings`, and then sets the others.
-void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings& settings,
-                                    const config::Config& changed) {
+Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings& settings,
+                                        const config::Config& changed) {
   Settings shared;
   Settings local;
   std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
                               is_cluster_setting);
   if (parts_.channel.cluster_config() == nullptr) {
-    if (config::cache_settings(changed) == config::cache_settings(*config_) &&
-        changed.log_groups == config_->log_groups &&
+    if (changed.cache == config_->cache && changed.log_groups == config_->log_groups &&
         changed.auto_colocation == config_->auto_colocation &&
         changed.auto_colocation_bytes_max == config_->auto_colocation_bytes_max) {
-      return set(requester, local);
+      return try_set(requester, local);
     }
-    return context_.workers.reply_status(
-        requester, set_failure(shared.front().first,
-                               "this node has not joined a cluster yet; retry when it has"));
+    return refuse_setting(shared.front().first,
+                          "this node has not joined a cluster yet; retry when it has");
   }
   parts_.membership.edit_cluster_config(
       [shared, changed](membership::ClusterConfig* next) {
@@ -158,19 +129,21 @@ void RuntimeConfig::set_for_cluster(worker::Requester requester, const Settings&
         }
         parts_.keyspaces.once_known(epoch, [this, requester, local] { set(requester, local); });
       });
+  return {};
 }
 
 void RuntimeConfig::adopt_cluster_settings() {
-  auto changed = std::make_shared<config::Config>(*config_);
+  config::Config changed = *config_;
   const membership::ClusterConfig& cluster = *parts_.channel.cluster_config();
   std::vector<membership::CommittedSetting> settings = cluster.settings;
   settings.push_back({"log-groups", std::to_string(cluster.log_groups.per_replica_set)});
   for (const auto& [name, value] : settings) {
-    const std::string error = config::is_cluster_wide(name)
-                                  ? config::set_directive(*changed, name, {&value, 1})
-                                  : "it is not a cluster-wide directive";
-    if (!error.empty()) {
-      context_.log.warning(fmt::format("Ignoring the cluster's value of {}: {}", name, error));
+    const Result<> adopted = config::is_cluster_wide(name)
+                                 ? config::set_directive(changed, name, {&value, 1})
+                                 : make_error("it is not a cluster-wide directive");
+    if (!adopted) {
+      context_.log.warning(
+          fmt::format("Ignoring the cluster's value of {}: {}", name, adopted.error()));
     } else if (const std::string before = config::find_directive(name)->value.print(*config_);
                before != value) {
       context_.log.notice(fmt::format(
@@ -178,8 +151,7 @@ void RuntimeConfig::adopt_cluster_settings() {
           value, before));
     }
   }
-  config_ = std::move(changed);
-  publish();
+  publish(std::move(changed));
   parts_.memory.refresh();
 }
 
@@ -189,7 +161,8 @@ void RuntimeConfig::rewrite(worker::Requester requester) {
                                          "ERR The server is running without a config file");
   }
   context_.tasks.run_in_background([this, requester, config = config_] {
-    const std::string error = rewrite_file(*config);
+    const Result<> written = rewrite_file(*config);
+    const std::string error = written ? "" : "ERR Rewriting config file: " + written.error();
     context_.tasks.run_on_main([this, requester, error] {
       if (error.empty()) {
         context_.log.notice("CONFIG REWRITE executed with success.");
@@ -209,17 +182,16 @@ void RuntimeConfig::reload_files() {
 }
 
 void RuntimeConfig::reload_secrets() {
-  auto changed = std::make_shared<config::Config>(*config_);
-  if (const std::string error = config::reread_secret_files(changed.get()); !error.empty()) {
+  config::Config changed = *config_;
+  if (const Result<> read = config::reread_secret_files(&changed); !read) {
     return context_.log.warning("Could not reload the secrets; keeping the previous ones: " +
-                                error);
+                                read.error());
   }
-  if (!share_cluster_secret(*config_, *changed)) {
+  if (!share_cluster_secret(*config_, changed)) {
     context_.log.warning(kSecretIsolates);
   }
-  const bool has_new_password = changed->requirepass.value != config_->requirepass.value;
-  config_ = std::move(changed);
-  publish();
+  const bool has_new_password = changed.requirepass.value != config_->requirepass.value;
+  publish(std::move(changed));
   if (has_new_password) {
     parts_.users.apply_requirepass();
     if (is_default_user_committed(parts_.channel.cluster_config().get())) {
@@ -234,32 +206,45 @@ void RuntimeConfig::adopt_event_classes(uint32_t classes) {
   }
   context_.log.notice("notify-keyspace-events is '" + commands::event_classes_text(classes) +
                       "' now, as it was set at another node");
-  auto changed = std::make_shared<config::Config>(*config_);
-  changed->notify_events = classes;
-  config_ = std::move(changed);
-  publish();
+  config::Config changed = *config_;
+  changed.notify_events = classes;
+  publish(std::move(changed));
 }
 
-std::string RuntimeConfig::find_conflict(const Settings& settings, const config::Config& changed,
-                                         bool weakens_durability) const {
+Result<> RuntimeConfig::check_conflicts(const Settings& settings, const config::Config& changed,
+                                        bool weakens_durability) const {
   // A client could otherwise give itself a way in, such as a second cluster secret.
   if (parts_.channel.cluster_config() == nullptr && !config_->seeds.empty() &&
       !config_->cluster_secret.value.empty() && !parts_.users.current()->login_needed()) {
-    return "LOADING this node does not know its cluster's users yet; retry when it has joined";
+    return make_error(
+        "LOADING this node does not know its cluster's users yet; retry when it has joined");
   }
   if (!changed.requirepass.value.empty() && has_setting(settings, "requirepass") &&
       parts_.users.lacks_secret()) {
-    return set_failure("requirepass", std::string(config::kUsersNeedSecret));
+    return refuse_setting("requirepass", config::kUsersNeedSecret);
   }
   if (has_setting(settings, "requirepass") &&
       is_default_user_committed(parts_.channel.cluster_config().get())) {
-    return set_failure("requirepass", kRequirepassOverridden);
+    return refuse_setting("requirepass", kRequirepassOverridden);
   }
   if (weakens_durability && parts_.storage.are_writes_held()) {
-    return set_failure("durability",
-                       "the disk is not writable; free space or repair it, and retry");
+    return refuse_setting("durability",
+                          "the disk is not writable; free space or repair it, and retry");
   }
-  return "";
+  if (changed.maxclients > config_->maxclients) {
+    const config::ClientCapacity capacity = config::reserve_descriptors(changed);
+    if (capacity.maxclients < changed.maxclients) {
+      return refuse_setting(
+          "maxclients",
+          "The operating system is not able to handle the specified number of clients, try with " +
+              std::to_string(capacity.maxclients) + ": " + capacity.advice);
+    }
+  }
+  if (!share_cluster_secret(*config_, changed) &&
+      !has_setting(settings, "cluster-secret-alternate")) {
+    return refuse_setting("cluster-secret", kSecretIsolates);
+  }
+  return {};
 }
 
 // Handles a CONFIG SET that weakens `durability`: saves the new level in the boot file, and only
@@ -277,21 +262,15 @@ void RuntimeConfig::record_durability(worker::Requester requester, Settings sett
         set(requester, wanted);
         return;
       }
-      context_.workers.reply_status(requester, set_failure("durability", written.error()));
+      context_.workers.reply_status(requester,
+                                    refuse_setting("durability", written.error()).error());
     });
   });
 }
 
-std::string RuntimeConfig::update_tls(const Settings& settings, const config::Config& changed) {
-  const auto tls = std::ranges::find_if(settings, [](const auto& setting) {
-    return resp::lower_case(setting.first).starts_with("tls-");
-  });
-  const std::string error = tls != settings.end() ? parts_.listeners.load_tls(changed) : "";
-  return error.empty() ? ""
-                       : set_failure(tls->first, "Unable to update TLS configuration: " + error);
-}
-
-void RuntimeConfig::apply(worker::Requester requester, const Settings& settings) {
+void RuntimeConfig::apply(worker::Requester requester, const Settings& settings,
+                          config::Config changed) {
+  publish(std::move(changed));
   context_.log.set_level(config_->loglevel);
   for (const auto& [name, value] : settings) {
     if (config::find_redis_directive(name) != nullptr) {
@@ -300,7 +279,6 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings)
   }
   parts_.access_log.set_entries_max(config_->acllog_max_len);
   parts_.membership.apply_config();
-  publish();
   if (has_setting(settings, "requirepass")) {
     parts_.users.apply_requirepass();
   }
@@ -318,7 +296,8 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings)
                             });
 }
 
-void RuntimeConfig::publish() {
+void RuntimeConfig::publish(config::Config changed) {
+  config_ = std::make_shared<const config::Config>(std::move(changed));
   parts_.channel.apply_secrets();
   context_.workers.post_to_all(
       [config = config_](worker::Worker& worker) { worker.set_config(config); });

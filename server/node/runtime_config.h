@@ -1,10 +1,8 @@
 #pragma once
 
 #include <memory>
-#include <string>
-#include <utility>
-#include <vector>
 
+#include "server/config/config_commands.h"
 #include "server/node/cluster/control_channel.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
@@ -21,7 +19,7 @@ namespace kindred::node {
 /// Changes the node's directives while it runs, for CONFIG SET and CONFIG REWRITE.
 class RuntimeConfig {
  public:
-  using Settings = std::vector<std::pair<std::string, std::string>>;
+  using Settings = config::Settings;
 
   /// The parts of the node that must validate or apply a change.
   struct Parts {
@@ -42,7 +40,7 @@ class RuntimeConfig {
       : context_(context), config_(config), parts_(parts) {}
 
   /// Applies either all the settings or none, and replies to the client.
-  void set(worker::Requester requester, Settings settings);
+  void set(worker::Requester requester, const Settings& settings);
   void rewrite(worker::Requester requester);
   /// Handles SIGHUP: reopens the log, and reads the secret files and the TLS files again.
   void reload_files();
@@ -52,17 +50,17 @@ class RuntimeConfig {
   void adopt_cluster_settings();
 
  private:
-  /// Returns an error reply if the node's current state rules out otherwise valid settings.
-  std::string find_conflict(const Settings& settings, const config::Config& changed,
-                            bool weakens_durability) const;
-  void set_for_cluster(worker::Requester requester, const Settings& settings,
-                       const config::Config& changed);
+  /// Validates the settings and starts to apply them. An error is the reply to the client.
+  Result<> try_set(worker::Requester requester, const Settings& settings);
+  /// Fails if the node's current state rules out otherwise valid settings.
+  Result<> check_conflicts(const Settings& settings, const config::Config& changed,
+                           bool weakens_durability) const;
+  Result<> set_for_cluster(worker::Requester requester, const Settings& settings,
+                           const config::Config& changed);
   void record_durability(worker::Requester requester, Settings settings, Durability durability);
-  /// Reloads the certificates if a tls-* directive is set. Returns an error reply on failure.
-  std::string update_tls(const Settings& settings, const config::Config& changed);
-  void apply(worker::Requester requester, const Settings& settings);
+  void apply(worker::Requester requester, const Settings& settings, config::Config changed);
   void reload_secrets();
-  void publish();
+  void publish(config::Config changed);
 
   const NodeContext& context_;
   std::shared_ptr<const config::Config>& config_;

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/config/listening.h"
+#include "server/config/secrets.h"
 #include "server/storage/files.h"
 
 namespace kindred::node {

@@ -1,6 +1,6 @@
 #include "server/node/worker_service.h"
 
-#include "server/config/directives.h"
+#include "server/config/config_commands.h"
 
 namespace kindred::node {
 

@@ -325,14 +325,12 @@ bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool 
 }
 
 void OutgoingLink::dial() {
-  std::string error;
   const io::SocketAddress remote{address_.host, address_.port};
   if (context_.tls != nullptr) {
-    connection_ = tls::TlsConnection::dial(context_.loop, context_.local_host, remote, *this,
-                                           *context_.tls, &error);
-  } else {
     connection_ =
-        io::TcpConnection::dial(context_.loop, context_.local_host, remote, *this, &error);
+        tls::TlsConnection::dial(context_.loop, context_.local_host, remote, *this, *context_.tls);
+  } else {
+    connection_ = io::TcpConnection::dial(context_.loop, context_.local_host, remote, *this);
   }
   if (connection_ == nullptr) {
     redial_later();

@@ -61,13 +61,12 @@ std::unique_ptr<io::Connection> TlsConnection::adopt(io::Loop& loop, int socket,
 std::unique_ptr<io::Connection> TlsConnection::dial(io::Loop& loop, const std::string& local_host,
                                                     const io::SocketAddress& remote,
                                                     io::TcpHandler& handler,
-                                                    const TlsContext& context, std::string* error) {
+                                                    const TlsContext& context) {
   std::unique_ptr<TlsConnection> connection(new TlsConnection(loop, handler, context, true));
   if (connection->state_ == nullptr) {
-    *error = "no memory for TLS";
     return nullptr;
   }
-  connection->tcp_ = io::TcpConnection::dial(loop, local_host, remote, *connection, error);
+  connection->tcp_ = io::TcpConnection::dial(loop, local_host, remote, *connection);
   return connection->tcp_ != nullptr ? std::move(connection) : nullptr;
 }
 

@@ -21,8 +21,7 @@ class TlsConnection final : public io::Connection, private io::TcpHandler {
   /// Works like TcpConnection::dial(), and calls connected() when the handshake completes.
   static std::unique_ptr<io::Connection> dial(io::Loop& loop, const std::string& local_host,
                                               const io::SocketAddress& remote,
-                                              io::TcpHandler& handler, const TlsContext& context,
-                                              std::string* error);
+                                              io::TcpHandler& handler, const TlsContext& context);
   ~TlsConnection() override;
 
   void start_reading() override;

@@ -4,15 +4,18 @@
 #include <openssl/ssl.h>
 
 #include <algorithm>
+#include <string>
+
+#include "server/config/config.h"
 
 namespace kindred::tls {
 
 namespace {
 
-std::string tls_failure(const std::string& what) {
+tl::unexpected<std::string> tls_failure(const std::string& what) {
   const char* reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();
-  return what + ": " + (reason != nullptr ? reason : "unknown reason");
+  return make_error(what + ": " + (reason != nullptr ? reason : "unknown reason"));
 }
 
 int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
@@ -22,71 +25,88 @@ int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   return static_cast<int>(given);
 }
 
-std::string restrict_handshakes(SSL_CTX* context, const TlsFiles& files) {
-  SSL_CTX_set_min_proto_version(context, files.allows_1_2 ? TLS1_2_VERSION : TLS1_3_VERSION);
-  if (!files.allows_1_3) {
+Result<> restrict_handshakes(SSL_CTX* context, const config::Config& config) {
+  SSL_CTX_set_min_proto_version(context, config.tls_allows_1_2 ? TLS1_2_VERSION : TLS1_3_VERSION);
+  if (!config.tls_allows_1_3) {
     SSL_CTX_set_max_proto_version(context, TLS1_2_VERSION);
   }
-  if (!files.ciphers.empty()) {
+  if (!config.tls_ciphers.empty()) {
     SSL_CTX_set_dh_auto(context, 1);  // The list may have DHE ciphers, which need parameters.
-    if (SSL_CTX_set_cipher_list(context, files.ciphers.c_str()) != 1) {
-      return tls_failure("tls-ciphers '" + files.ciphers + "'");
+    if (SSL_CTX_set_cipher_list(context, config.tls_ciphers.c_str()) != 1) {
+      return tls_failure("tls-ciphers '" + config.tls_ciphers + "'");
     }
   }
-  if (!files.ciphersuites.empty() &&
-      SSL_CTX_set_ciphersuites(context, files.ciphersuites.c_str()) != 1) {
-    return tls_failure("tls-ciphersuites '" + files.ciphersuites + "'");
+  if (!config.tls_ciphersuites.empty() &&
+      SSL_CTX_set_ciphersuites(context, config.tls_ciphersuites.c_str()) != 1) {
+    return tls_failure("tls-ciphersuites '" + config.tls_ciphersuites + "'");
   }
-  return "";
+  return {};
 }
 
-std::string load_all(SSL_CTX* context, const TlsFiles& files) {
-  std::string password = files.key_password;
-  SSL_CTX_set_default_passwd_cb(context, give_password);
-  SSL_CTX_set_default_passwd_cb_userdata(context, &password);
-  std::string error;
-  if (SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()) != 1) {
-    error = tls_failure("tls-cert-file '" + files.certificate + "'");
-  } else if (SSL_CTX_use_PrivateKey_file(context, files.key.c_str(), SSL_FILETYPE_PEM) != 1) {
-    error = tls_failure("tls-key-file '" + files.key + "'");
-  } else if (SSL_CTX_check_private_key(context) != 1) {
-    error = tls_failure("tls-key-file '" + files.key + "' does not match tls-cert-file");
+Result<> load_files(SSL_CTX* context, const config::Config& config) {
+  if (SSL_CTX_use_certificate_chain_file(context, config.tls_cert_file.c_str()) != 1) {
+    return tls_failure("tls-cert-file '" + config.tls_cert_file + "'");
   }
-  SSL_CTX_set_default_passwd_cb_userdata(context, nullptr);
-  const bool has_authorities = !files.authorities.empty() || !files.authorities_folder.empty();
-  if (error.empty() && has_authorities &&
-      SSL_CTX_load_verify_locations(
-          context, files.authorities.empty() ? nullptr : files.authorities.c_str(),
-          files.authorities_folder.empty() ? nullptr : files.authorities_folder.c_str()) != 1) {
-    error = tls_failure("tls-ca-cert-file or tls-ca-cert-dir");
+  if (SSL_CTX_use_PrivateKey_file(context, config.tls_key_file.c_str(), SSL_FILETYPE_PEM) != 1) {
+    return tls_failure("tls-key-file '" + config.tls_key_file + "'");
   }
-  return error;
+  if (SSL_CTX_check_private_key(context) != 1) {
+    return tls_failure("tls-key-file '" + config.tls_key_file + "' does not match tls-cert-file");
+  }
+  const std::string& file = config.tls_ca_cert_file;
+  const std::string& directory = config.tls_ca_cert_dir;
+  if ((!file.empty() || !directory.empty()) &&
+      SSL_CTX_load_verify_locations(context, file.empty() ? nullptr : file.c_str(),
+                                    directory.empty() ? nullptr : directory.c_str()) != 1) {
+    return tls_failure("tls-ca-cert-file or tls-ca-cert-dir");
+  }
+  return {};
 }
 
 }  // namespace
 
-std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::string* error) {
+Result<std::shared_ptr<const TlsContext>> TlsContext::load(const config::Config& config,
+                                                           bool is_for_peers) {
   SSL_CTX* raw = SSL_CTX_new(TLS_method());
   if (raw == nullptr) {
-    *error = tls_failure("TLS");
-    return nullptr;
+    return tls_failure("TLS");
   }
   const std::shared_ptr<const TlsContext> context(new TlsContext(raw));
-  *error = restrict_handshakes(raw, files);
-  if (!error->empty()) {
-    return nullptr;
-  }
+  KINDRED_TRY(restrict_handshakes(raw, config));
   SSL_CTX_set_options(raw, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
   SSL_CTX_set_mode(raw, SSL_MODE_RELEASE_BUFFERS);
   // Disable session resumption, which would let a peer bypass reloaded certificates.
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(raw, SSL_OP_NO_TICKET);
   SSL_CTX_set_num_tickets(raw, 0);
-  const int if_missing = files.requires_certificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
-  SSL_CTX_set_verify(
-      raw, files.asks_for_certificate ? SSL_VERIFY_PEER | if_missing : SSL_VERIFY_NONE, nullptr);
-  *error = load_all(raw, files);
-  return error->empty() ? context : nullptr;
+  // This is the policy for incoming connections. Outgoing ones always verify the certificate.
+  using enum config::TlsClients;
+  const config::TlsClients policy = is_for_peers ? kYes : config.tls_auth_clients;
+  const int if_missing = policy == kYes ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
+  SSL_CTX_set_verify(raw, policy != kNo ? SSL_VERIFY_PEER | if_missing : SSL_VERIFY_NONE, nullptr);
+  std::string password = config.tls_key_file_pass.value;
+  SSL_CTX_set_default_passwd_cb(raw, give_password);
+  SSL_CTX_set_default_passwd_cb_userdata(raw, &password);
+  const Result<> loaded = load_files(raw, config);
+  SSL_CTX_set_default_passwd_cb_userdata(raw, nullptr);
+  KINDRED_TRY(loaded);
+  return context;
+}
+
+Result<TlsContexts> load_contexts(const config::Config& config) {
+  const bool asks_for_certificates =
+      config.tls_peers || config.tls_auth_clients != config::TlsClients::kNo;
+  if (config.uses_tls() && asks_for_certificates && config.tls_ca_cert_file.empty() &&
+      config.tls_ca_cert_dir.empty()) {
+    return make_error(
+        "tls-ca-cert-file or tls-ca-cert-dir must be given with tls-peers, and with tls-port "
+        "or admin-tls-port unless tls-auth-clients is 'no'");
+  }
+  const auto for_peers = config.tls_peers ? TlsContext::load(config, true) : nullptr;
+  KINDRED_TRY(for_peers);
+  const auto for_clients = config.has_tls_clients() ? TlsContext::load(config, false) : nullptr;
+  KINDRED_TRY(for_clients);
+  return TlsContexts{*for_clients, *for_peers};
 }
 
 TlsContext::~TlsContext() {

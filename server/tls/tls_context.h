@@ -1,38 +1,26 @@
 #pragma once
 
-#include <cstdint>
 #include <memory>
-#include <string>
+
+#include "replication/base/result.h"
 
 struct ssl_ctx_st;
 struct ssl_st;
 
-namespace kindred::tls {
+namespace kindred::config {
+struct Config;
+}
 
-/// The TLS files and options given by the tls-* directives.
-struct TlsFiles {
-  std::string certificate;  // The path of the PEM certificate chain.
-  std::string key;          // The path of the PEM private key.
-  std::string key_password;
-  std::string authorities;         // The path of a PEM file with the trusted CA certificates.
-  std::string authorities_folder;  // A directory of trusted CA certificates, named by hash.
-  // The policy for incoming connections. Outgoing connections always verify the server's
-  // certificate.
-  bool asks_for_certificate = true;
-  bool requires_certificate = true;  // Applies only if a certificate is asked for.
-  bool allows_1_2 = true;            // At least one of the two versions must be allowed.
-  bool allows_1_3 = true;
-  std::string ciphers;       // For TLS 1.2. If it is empty, OpenSSL's default applies.
-  std::string ciphersuites;  // The same for TLS 1.3.
-};
+namespace kindred::tls {
 
 /// A loaded certificate, private key and set of trusted CAs, for TLS 1.2 or later. A connection
 /// keeps the context with which it started. This class is immutable and thread-safe.
 class TlsContext {
  public:
-  /// Loads the files. If one is missing, invalid or mismatched, returns null and sets `error`,
-  /// which never contains secrets.
-  static std::shared_ptr<const TlsContext> load(const TlsFiles& files, std::string* error);
+  /// Loads the files that the tls-* directives name, and fails if one is missing, invalid or
+  /// mismatched. The error never contains secrets. Peers must always present a certificate.
+  static Result<std::shared_ptr<const TlsContext>> load(const config::Config& config,
+                                                        bool is_for_peers);
   ~TlsContext();
   TlsContext(const TlsContext&) = delete;
   TlsContext& operator=(const TlsContext&) = delete;
@@ -45,5 +33,13 @@ class TlsContext {
   explicit TlsContext(ssl_ctx_st* context) : context_(context) {}
   ssl_ctx_st* context_;
 };
+
+/// Each context is null if those connections do not use TLS.
+struct TlsContexts {
+  std::shared_ptr<const TlsContext> for_clients;
+  std::shared_ptr<const TlsContext> for_peers;
+};
+
+Result<TlsContexts> load_contexts(const config::Config& config);
 
 }  // namespace kindred::tls

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "server/commands/common/key_call.h"
-#include "server/config/cluster_directives.h"
 #include "server/config/resources.h"
 
 namespace kindred::worker {
@@ -38,11 +37,10 @@ session::SessionSettings session_settings(const config::Config& config,
   settings.request_limits.query_buffer_limit = config.client_query_buffer_limit_bytes;
   settings.login_delay_ms = kLoginDelayMs;
   settings.renames = config.renames;
-  const auto& [normal, replica, pubsub] = config.output_limits;
-  settings.output_limit = {normal.hard_bytes, normal.soft_bytes, normal.soft_s};
-  settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
+  settings.output_limit = config.output_limits.normal;
+  settings.pubsub_output_limit = config.output_limits.pubsub;
   const config::MemoryPlan memory = config::memory_plan(config);
-  settings.cache = config::cache_settings(config);
+  settings.cache = config.cache;
   settings.client_bytes_max = memory.clients;
   settings.request_bytes_max = memory.requests / worker_count;
   settings.running_bytes_max =
@@ -86,7 +84,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
   shard.shard_index = index;
   shard.shard_count = shard_count;
   shard.quorum = quorum_defaults(config);
-  shard.cache = config::cache_settings(config);
+  shard.cache = config.cache;
   shard.tombstone_grace_ms = config.tombstone_grace_ms;
   shard.scrub_period_ms = config.scrub_period_ms;
   shard.hint_ttl_ms = config.hint_ttl_ms;

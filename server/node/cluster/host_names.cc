@@ -4,7 +4,7 @@
 #include <boost/algorithm/string/join.hpp>
 #include <tuple>
 
-#include "server/io/interfaces.h"
+#include "server/io/address.h"
 #include "server/io/tcp.h"
 
 namespace kindred::node {

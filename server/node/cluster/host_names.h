@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "replication/membership/settings.h"
-#include "server/io/resolver.h"
+#include "server/io/address.h"
 #include "server/node/node_context.h"
 
 namespace kindred::node {

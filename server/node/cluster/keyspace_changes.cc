@@ -119,8 +119,8 @@ void KeyspaceChanges::tick_colocation() {
   const config::Config& config = *context_.config;
   context_.shared.sessions.advisor.set_quiet(config.auto_colocation);
   uint64_t limit = config.auto_colocation ? config.auto_colocation_bytes_max : 0;
-  if (config.maxmemory_bytes != 0) {
-    limit = std::min(limit, config.maxmemory_bytes / kMaxmemoryPerColocation + 1);
+  if (config.cache.maxmemory != 0) {
+    limit = std::min(limit, config.cache.maxmemory / kMaxmemoryPerColocation + 1);
   }
   if (context_.state.is_stopping) {
     colocation_timer_.stop();

@@ -6,7 +6,7 @@
 
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
-#include "server/io/interfaces.h"
+#include "server/io/address.h"
 
 namespace kindred::node {
 namespace {

@@ -4,7 +4,6 @@
 #include <string>
 
 #include "protocol/peer/control/peer_messages.h"
-#include "server/config/cluster_directives.h"
 
 namespace kindred::node {
 namespace {
@@ -20,7 +19,7 @@ constexpr uint64_t kFullWarningIntervalUs = 60'000'000;
 void MemoryNotices::refresh() {
   using enum health::MemoryPressure;
   const uint64_t now_us = io::Loop::mono_us();
-  const CacheSettings cache = config::cache_settings(*context_.config);
+  const CacheSettings cache = context_.config->cache;
   session::SharedCounters& counters = context_.shared.sessions;
 
   const bool is_serving = context_.state.is_ready && !context_.state.is_stopping;
@@ -51,8 +50,7 @@ void MemoryNotices::receive(NodeId from, health::MemoryPressure pressure) {
 void MemoryNotices::member_down(NodeId member) {
   received_.erase(member);
   const membership::Member* down = channel_.cluster_config()->find_member(member);
-  if (down != nullptr && context_.state.is_ready &&
-      config::cache_settings(*context_.config).evicts()) {
+  if (down != nullptr && context_.state.is_ready && context_.config->cache.evicts()) {
     context_.log.warning("The tombstones of evicted keys will accumulate while " + down->name +
                          " is unreachable; restart it, or remove it with RING REMOVE");
   }

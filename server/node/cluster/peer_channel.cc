@@ -7,8 +7,8 @@
 #include "replication/core/sites.h"
 #include "replication/membership/addresses/identity.h"
 #include "server/access/password.h"
-#include "server/config/listening.h"
 #include "server/config/resources.h"
+#include "server/config/secrets.h"
 
 namespace kindred::node {
 

@@ -1,7 +1,7 @@
 #include "server/node/cluster/peer_dispatcher.h"
 
 #include "replication/atomic/progress_ids.h"
-#include "server/config/listening.h"
+#include "server/config/secrets.h"
 
 #include <variant>
 

@@ -6,8 +6,7 @@
 #include <numeric>
 
 #include "replication/base/fields.h"
-#include "server/config/cluster_directives.h"
-#include "server/config/machine.h"
+#include "server/config/resources.h"
 #include "server/node/report/site_statuses.h"
 #include "server/worker/reports.h"
 
@@ -161,8 +160,8 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
   node.memory_bytes = anonymous_memory_bytes();
   node.memory_limit_bytes = memory_limit_bytes_;
   node.clients_max = config.maxclients;
-  if (config.maxmemory_bytes != 0) {
-    node.cache = describe_cache(config::cache_settings(config), context_.shared.sessions);
+  if (config.cache.maxmemory != 0) {
+    node.cache = describe_cache(config.cache, context_.shared.sessions);
   }
   node.load = sampler_.recent_load();
   node.transfer = sampler_.transfer();

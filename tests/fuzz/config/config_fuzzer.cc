@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/config/config_reader.h"
 #include "server/config/directives.h"
+#include "server/config/load.h"
 
 namespace kindred {
 namespace {
@@ -24,8 +24,8 @@ void check(std::string_view text) {
   config::ConfigReader reader(config, problems, /*follows_includes=*/false);
   reader.read_text("file", text);
   reader.check_ignored();
-  const std::string& error = problems.text();
-  require(error.empty() || error.starts_with("file, line "));
+  const Result<> outcome = problems.result();
+  require(outcome || outcome.error().starts_with("file, line "));
   for (const config::Directive& directive : config::directives()) {
     if (directive.value.print == nullptr || directive.repeatable() ||
         directive.argument.find(' ') != std::string_view::npos) {
@@ -33,7 +33,7 @@ void check(std::string_view text) {
     }
     const std::string told = directive.value.print(config);
     config::Config again;
-    if (!told.empty() && directive.value.set(again, std::vector<std::string>{told}).empty()) {
+    if (!told.empty() && directive.value.set(again, std::vector<std::string>{told})) {
       require(directive.value.print(again) == told);
     }
   }

@@ -50,9 +50,8 @@ void check(std::string_view text) {
   // Split input is validated only once a request's headers are complete.
   require(whole.is_refused || !parts.is_refused);
   require(whole.requests.size() == parts.requests.size());
-  console::Batch batch;
-  require(!console::parse_batch(text, {}, /*databases=*/16, &batch).empty() ||
-          batch.count <= console::Batch::kCommandsMax);
+  const Result<console::Batch> batch = console::parse_batch(text, {}, /*databases=*/16);
+  require(!batch || batch->count <= console::Batch::kCommandsMax);
   access::Users users;
   users.put(access::User("default"));  // This user is disabled, so a login is required.
   config::Config config;
@@ -65,10 +64,8 @@ void check(std::string_view text) {
     require(request.content_length == parts.requests[i].content_length);
     for (const char* address : {"127.0.0.1", "0.0.0.0"}) {
       config.bind = {address};
-      const admin::AdminRoute route = admin::route_request(request, {config, users, passwords, 0});
-      if (const auto* refusal = std::get_if<admin::HttpResponse>(&route)) {
-        require(refusal->status >= 400 && refusal->status < 500);
-      }
+      const auto route = admin::route_request(request, {config, users, passwords, 0});
+      require(route || (route.error().status >= 400 && route.error().status < 500));
     }
   }
 }

@@ -1,4 +1,4 @@
-#include "server/admin/http_request.h"
+#include "server/admin/http.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/console/logins.h"
+#include "server/console/console.h"
 
 #include <gtest/gtest.h>
 

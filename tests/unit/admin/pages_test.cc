@@ -29,13 +29,13 @@ class AdminRoutes : public testing::Test {
 
   /// The page's path, or the refusal's status.
   std::string outcome(const HttpRequest& request) {
-    const AdminRoute route = route_request(request, {config_, users_, passwords_, now_ms_});
-    if (const auto* response = std::get_if<HttpResponse>(&route)) {
-      last_ = *response;
-      return std::to_string(response->status);
+    const Checked<AdminPage> route = route_request(request, {config_, users_, passwords_, now_ms_});
+    if (!route) {
+      last_ = route.error();
+      return std::to_string(last_.status);
     }
     constexpr const char* kPaths[] = {"/metrics", "/healthz", "/readyz", "/ring"};
-    return kPaths[static_cast<size_t>(std::get<AdminPage>(route))];
+    return kPaths[static_cast<size_t>(*route)];
   }
   std::string ask(std::string method, std::string_view path, bool has_body = false) {
     HttpRequest request;

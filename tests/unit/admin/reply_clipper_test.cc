@@ -1,4 +1,4 @@
-#include "server/console/reply_clipper.h"
+#include "server/console/batch.h"
 
 #include <gtest/gtest.h>
 

@@ -7,11 +7,11 @@
 #include <set>
 #include <sstream>
 
+#include "server/config/config_commands.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
 #include "server/config/resources.h"
-#include "server/config/rewrite.h"
-#include "server/config/value_text.h"
+#include "tests/unit/config/error_of.h"
 
 namespace kindred {
 
@@ -25,30 +25,29 @@ using testing::StartsWith;
 
 std::string error_of_text(std::string_view text) {
   Config config;
-  return apply_config_text("k.conf", text, &config);
+  return error_of(apply_config_text("k.conf", text, &config));
 }
 
 std::string error_of_flags(const std::vector<std::string>& arguments) {
-  return load_config(arguments).error;
+  return error_of(load_config(arguments).outcome);
 }
 
 TEST(ConfigAlias, IsRewrittenUnderOneName) {
   Config config;
   config.busy_reply_threshold_ms = 7;
-  std::string rewritten;
-  ASSERT_EQ(rewrite_config("k.conf", "lua-time-limit 9\n", config, &rewritten), "");
-  EXPECT_EQ(rewritten, "busy-reply-threshold 7\n");
+  EXPECT_EQ(rewrite_config("k.conf", "lua-time-limit 9\n", config).value_or(""),
+            "busy-reply-threshold 7\n");
 }
 
 TEST(ConfigText, ReadsTheGrammarOfRedisConf) {
   Config config;
-  ASSERT_EQ(apply_config_text("k.conf",
-                              "# a comment\n"
-                              "\n"
-                              "  PORT 7001\r\n"
-                              "dir \"/data/with space\"\n"
-                              "requirepass 'it''s'\n",
-                              &config),
+  ASSERT_EQ(error_of(apply_config_text("k.conf",
+                                       "# a comment\n"
+                                       "\n"
+                                       "  PORT 7001\r\n"
+                                       "dir \"/data/with space\"\n"
+                                       "requirepass 'it''s'\n",
+                                       &config)),
             "k.conf, line 5: unbalanced quotes");
   EXPECT_EQ(config.port, 7001);
   EXPECT_EQ(config.dir, "/data/with space");
@@ -56,16 +55,17 @@ TEST(ConfigText, ReadsTheGrammarOfRedisConf) {
 
 TEST(ConfigText, RepeatableDirectivesAddUp) {
   Config config;
-  ASSERT_EQ(apply_config_text("k.conf", "seed 127.0.0.1:17001\nseed [::1]:17002", &config), "");
+  ASSERT_EQ(
+      error_of(apply_config_text("k.conf", "seed 127.0.0.1:17001\nseed [::1]:17002", &config)), "");
   EXPECT_EQ(config.seeds, (std::vector<membership::Address>{{"127.0.0.1", 17001}, {"::1", 17002}}));
 }
 
 TEST(ConfigText, KeyspacesAreReadAndShownInTheSameWords) {
   Config config;
-  ASSERT_EQ(apply_config_text("k.conf",
-                              "keyspace cart:* registers off resolver union\n"
-                              "keyspace session:* R 1 ttl 60000",
-                              &config),
+  ASSERT_EQ(error_of(apply_config_text("k.conf",
+                                       "keyspace cart:* registers off resolver union\n"
+                                       "keyspace session:* R 1 ttl 60000",
+                                       &config)),
             "");
   ASSERT_EQ(config.keyspaces.size(), 2U);
   EXPECT_EQ(config.keyspaces[0], (Keyspace{"cart:*", 0, 0, 0, false, "union", 0}));
@@ -125,9 +125,9 @@ TEST(ConfigText, EveryKindOfValueIsChecked) {
 
 TEST(ConfigText, UsersAreReadAndTheirMistakesNamed) {
   Config config;
-  ASSERT_EQ(
-      apply_config_text("k.conf", "user alice on >pw ~* +@all\nuser bob off (+get ~a)\n", &config),
-      "");
+  ASSERT_EQ(error_of(apply_config_text(
+                "k.conf", "user alice on >pw ~* +@all\nuser bob off (+get ~a)\n", &config)),
+            "");
   EXPECT_EQ(config.users,
             (std::vector<std::vector<std::string>>{{"alice", "on", ">pw", "~*", "+@all"},
                                                    {"bob", "off", "(+get", "~a)"}}));
@@ -152,7 +152,7 @@ TEST(CommandLine, FlagsWinOverTheFile) {
   const LoadedConfig loaded = load_config(
       {file.string(), "--port", "7002", "--seed", "127.0.0.1:3", "--seed", "127.0.0.1:4"});
   std::filesystem::remove(file);
-  ASSERT_EQ(loaded.error, "");
+  ASSERT_EQ(error_of(loaded.outcome), "");
   EXPECT_EQ(loaded.config.port, 7002);
   EXPECT_EQ(loaded.config.effective_peer_port(), 17002);
   EXPECT_EQ(loaded.config.maxclients, 5U);
@@ -166,7 +166,7 @@ TEST(CommandLine, FlagsReplaceTheFilesKeyspacesAndEngineSettings) {
   const LoadedConfig loaded = load_config(
       {file.string(), "--keyspace", "a:*", "r", "2", "--storage-engine-setting", "new", "2"});
   std::filesystem::remove(file);
-  ASSERT_EQ(loaded.error, "");
+  ASSERT_EQ(error_of(loaded.outcome), "");
   EXPECT_EQ(loaded.config.keyspaces.size(), 1U);
   EXPECT_THAT(loaded.config.engine_settings, testing::ElementsAre(testing::Pair("new", "2")));
 }
@@ -243,32 +243,32 @@ TEST(DirectiveTable, NamesAreUniqueAndDefaultsAreTheConfigs) {
 
 TEST(ConfigAtRuntime, SetsAllOrNone) {
   Config config;
-  EXPECT_EQ(set_at_runtime(config, {{"maxclients", "7"}, {"timeout", "x"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"maxclients", "7"}, {"timeout", "x"}})),
             "ERR CONFIG SET failed (possibly related to argument 'timeout') - must be a number "
             "from 0 to 2147483647, not 'x'");
   EXPECT_EQ(config.maxclients, 10000U);
-  EXPECT_EQ(set_at_runtime(config, {{"maxclients", "7"}, {"TIMEOUT", "3"}}), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"maxclients", "7"}, {"TIMEOUT", "3"}})), "");
   EXPECT_EQ(config.maxclients, 7U);
   EXPECT_EQ(config.timeout_s, 3U);
 }
 
 TEST(ConfigAtRuntime, RefusesQuorumsAboveTheReplicas) {
   Config config;
-  EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "4"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"write-quorum", "4"}})),
             "ERR CONFIG SET failed (possibly related to argument 'write-quorum') - is 4, more than "
             "the 3 replicas configured");
   EXPECT_EQ(config.write_quorum, kMajorityQuorum);
-  EXPECT_EQ(set_at_runtime(config, {{"write-quorum", "3"}}), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"write-quorum", "3"}})), "");
 }
 
 TEST(ConfigAtRuntime, UsesRedisErrorMessages) {
   Config config;
-  EXPECT_EQ(set_at_runtime(config, {{"nothing", "7"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"nothing", "7"}})),
             "ERR Unknown option or number of arguments for CONFIG SET - 'nothing'");
-  EXPECT_EQ(set_at_runtime(config, {{"port", "7"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"port", "7"}})),
             "ERR CONFIG SET failed (possibly related to argument 'port') - can't set immutable "
             "config");
-  EXPECT_EQ(set_at_runtime(config, {{"timeout", "1"}, {"timeout", "2"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"timeout", "1"}, {"timeout", "2"}})),
             "ERR CONFIG SET failed (possibly related to argument 'timeout') - duplicate "
             "parameter");
 }
@@ -300,8 +300,8 @@ TEST(ConfigGet, SupportsCommonRedisDirectives) {
 
 TEST(ConfigAtRuntime, FixedDirectiveAcceptsItsCurrentValue) {
   Config config;
-  EXPECT_EQ(set_at_runtime(config, {{"save", ""}, {"AppendOnly", "No"}}), "");
-  EXPECT_EQ(set_at_runtime(config, {{"timeout", "5"}, {"enable-debug-command", "yes"}}),
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"save", ""}, {"AppendOnly", "No"}})), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"timeout", "5"}, {"enable-debug-command", "yes"}})),
             "ERR CONFIG SET failed (possibly related to argument 'enable-debug-command') - it is "
             "always 'no': there is no DEBUG");
   EXPECT_EQ(config.timeout_s, 0U) << "all or none";
@@ -310,7 +310,7 @@ TEST(ConfigAtRuntime, FixedDirectiveAcceptsItsCurrentValue) {
 TEST(ConfigText, MemoryOfClientsIsASizeOrAShare) {
   Config config;
   const auto set = [&](const std::string& value) {
-    const std::string wrong = set_at_runtime(config, {{"maxmemory-clients", value}});
+    const std::string wrong = error_of(set_at_runtime(config, {{"maxmemory-clients", value}}));
     return wrong.empty() ? matching_directives(config, {"maxmemory-clients"})[0].second : wrong;
   };
   EXPECT_EQ(set("1gb"), "1073741824");
@@ -327,16 +327,16 @@ TEST(ConfigText, MemoryOfClientsIsASizeOrAShare) {
 
 TEST(ConfigText, OutputLimitsAreGivenByClass) {
   Config config;
-  EXPECT_EQ(apply_config_text("f",
-                              "client-output-buffer-limit normal 1mb 512kb 10\n"
-                              "client-output-buffer-limit pubsub 2mb 0 0 slave 3mb 0 0\n",
-                              &config),
+  EXPECT_EQ(error_of(apply_config_text("f",
+                                       "client-output-buffer-limit normal 1mb 512kb 10\n"
+                                       "client-output-buffer-limit pubsub 2mb 0 0 slave 3mb 0 0\n",
+                                       &config)),
             "");
   EXPECT_EQ(config.output_limits.normal.hard_bytes, 1U << 20);
   EXPECT_EQ(config.output_limits.normal.soft_s, 10U);
   EXPECT_EQ(matching_directives(config, {"client-output*"})[0].second,
             "normal 1048576 524288 10 slave 3145728 0 0 pubsub 2097152 0 0");
-  EXPECT_EQ(set_at_runtime(config, {{"client-output-buffer-limit", "normal 0 0 0"}}), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"client-output-buffer-limit", "normal 0 0 0"}})), "");
   EXPECT_EQ(matching_directives(config, {"client-output*"})[0].second,
             "normal 0 0 0 slave 3145728 0 0 pubsub 2097152 0 0");
 }
@@ -345,12 +345,13 @@ TEST(ConfigText, OutputLimitsAreGivenByClass) {
 std::string rewritten(std::string_view text,
                       const std::vector<std::pair<std::string, std::string>>& settings) {
   Config config;
-  EXPECT_EQ(apply_config_text("f", text, &config), "");
-  EXPECT_EQ(set_at_runtime(config, settings), "");
-  std::string result;
-  EXPECT_EQ(rewrite_config("f", text, config, &result), "");
+  EXPECT_EQ(error_of(apply_config_text("f", text, &config)), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, settings)), "");
+  const Result<std::string> outcome = rewrite_config("f", text, config);
+  EXPECT_EQ(error_of(outcome), "");
+  const std::string result = outcome.value_or("");
   Config again;
-  EXPECT_EQ(apply_config_text("f", result, &again), "");
+  EXPECT_EQ(error_of(apply_config_text("f", result, &again)), "");
   EXPECT_EQ(matching_directives(again, {"*"}), matching_directives(config, {"*"}));
   return result;
 }
@@ -392,18 +393,17 @@ TEST(ConfigRewrite, ValuesThatNeedItAreQuoted) {
 }
 
 TEST(ConfigRewrite, AFileThatBecameWrongIsLeftAlone) {
-  std::string result;
-  EXPECT_THAT(rewrite_config("f", "nonsense 1\n", Config(), &result),
+  EXPECT_THAT(error_of(rewrite_config("f", "nonsense 1\n", Config())),
               HasSubstr("f, line 1: unknown directive"));
 }
 
 TEST(ConfigGet, HidesThePasswordsOfEngineSettings) {
   Config config;
-  ASSERT_EQ(apply_config_text("f",
-                              "storage-engine-setting url redis://user:geheim@host:1/0\n"
-                              "storage-engine-setting password geheim\n"
-                              "storage-engine-setting cache 5\n",
-                              &config),
+  ASSERT_EQ(error_of(apply_config_text("f",
+                                       "storage-engine-setting url redis://user:geheim@host:1/0\n"
+                                       "storage-engine-setting password geheim\n"
+                                       "storage-engine-setting cache 5\n",
+                                       &config)),
             "");
   EXPECT_EQ(matching_directives(config, {"storage-engine-setting"})[0].second,
             "url redis://user:(redacted)@host:1/0 password (redacted) cache 5");

@@ -5,11 +5,11 @@
 #include <filesystem>
 #include <fstream>
 
-#include "server/config/config_reader.h"
+#include "server/config/config_commands.h"
 #include "server/config/directives.h"
-#include "server/config/listening.h"
 #include "server/config/load.h"
-#include "server/config/rewrite.h"
+#include "server/config/secrets.h"
+#include "tests/unit/config/error_of.h"
 
 namespace kindred::config {
 namespace {
@@ -30,19 +30,19 @@ class RedisConf : public testing::Test {
     flags.insert(flags.begin(), write("redis.conf", text));
     return load_config(flags);
   }
+  std::string problems(const std::string& text) { return error_of(load(text).outcome); }
   Config valid(const std::string& text, const std::vector<std::string>& flags = {}) {
     const LoadedConfig loaded = load(text, flags);
-    EXPECT_EQ(loaded.error, "") << text;
+    EXPECT_EQ(error_of(loaded.outcome), "") << text;
     return loaded.config;
   }
   /// Returns the file after CONFIG SET and CONFIG REWRITE, or the error.
   std::string after_setting(const std::string& text, const std::string& name,
                             const std::string& value) {
     Config config = valid(text);
-    EXPECT_EQ(set_at_runtime(config, {{name, value}}), "");
-    std::string result;
-    const std::string error = rewrite_config("f", text, config, &result);
-    return error.empty() ? result : error;
+    EXPECT_EQ(error_of(set_at_runtime(config, {{name, value}})), "");
+    const Result<std::string> result = rewrite_config("f", text, config);
+    return result ? *result : result.error();
   }
 
   const std::string folder_ =
@@ -64,16 +64,16 @@ TEST_F(RedisConf, EachDirectiveIsInOneTableAndAcceptsItsFixedValue) {
 
 TEST_F(RedisConf, IgnoredDirectivesChangeNoSetting) {
   Config config = valid("save \"\"\nappendonly no\nappendfsync no\nhz 50", {"--save"});
-  EXPECT_EQ(set_at_runtime(config, {{"hz", "20"}}), "");
+  EXPECT_EQ(error_of(set_at_runtime(config, {{"hz", "20"}})), "");
   EXPECT_EQ(matching_directives(config, {"*"}), matching_directives(Config(), {"*"}));
-  EXPECT_THAT(set_at_runtime(config, {{"replicaof", "a 1"}}), HasSubstr("never a replica"));
+  EXPECT_THAT(error_of(set_at_runtime(config, {{"replicaof", "a 1"}})),
+              HasSubstr("never a replica"));
 }
 
 TEST_F(RedisConf, AllProblemsAreReported) {
-  const std::string error = load(
-                                "apendonly yes\nport x\nloadmodule a\nloadmodule b\nslaveof a "
-                                "1\nsentinel monitor m\nbootstrap-expect 3")
-                                .error;
+  const std::string error = problems(
+      "apendonly yes\nport x\nloadmodule a\nloadmodule b\nslaveof a 1\nsentinel monitor "
+      "m\nbootstrap-expect 3");
   EXPECT_THAT(
       lines_of(error),
       ElementsAre(HasSubstr("line 1: unknown directive 'apendonly'; did you mean 'appendonly'?"),
@@ -89,7 +89,7 @@ TEST_F(RedisConf, SafetyDependsOnTheLastValueAndOnOtherDirectives) {
       {"tls-auth-clients-user CN\ntls-port 7001", "tls-port 0"},
       {"acl-pubsub-default allchannels\naclfile f", "aclfile \"\""}};
   for (const auto& [unsafe, remedy] : unsafe_and_remedy) {
-    EXPECT_THAT(load(unsafe).error, HasSubstr("unsafe")) << unsafe;
+    EXPECT_THAT(problems(unsafe), HasSubstr("unsafe")) << unsafe;
     valid(unsafe + "\n" + remedy);
   }
 }
@@ -97,7 +97,7 @@ TEST_F(RedisConf, SafetyDependsOnTheLastValueAndOnOtherDirectives) {
 TEST_F(RedisConf, TlsVersionsAndScriptLimitsTakeTheValuesOfRedis) {
   EXPECT_FALSE(valid("tls-protocols \"TLSv1 TLSv1.1 TLSv1.2\"").tls_allows_1_3);
   EXPECT_TRUE(valid("tls-protocols TLSv1.3\ntls-protocols \"\"").tls_allows_1_2);
-  EXPECT_THAT(load("tls-protocols TLSv1.1").error, HasSubstr("TLSv1.2, TLSv1.3 or both"));
+  EXPECT_THAT(problems("tls-protocols TLSv1.1"), HasSubstr("TLSv1.2, TLSv1.3 or both"));
   EXPECT_EQ(valid("lua-time-limit 0").busy_reply_threshold_ms, 0U);
 }
 
@@ -113,10 +113,10 @@ TEST_F(RedisConf, IncludesAreReadInOrder) {
 }
 
 TEST_F(RedisConf, BrokenIncludesNameTheirLine) {
-  EXPECT_THAT(load("include /no/such").error, HasSubstr("line 1: /no/such: can't be read"));
-  EXPECT_THAT(load("include " + folder_).error, HasSubstr("Is a directory"));
-  EXPECT_THAT(load("include " + write("a", "\nport x")).error, HasSubstr("/a, line 2"));
-  EXPECT_THAT(load("include " + write("a", "include " + folder_ + "./redis.conf")).error,
+  EXPECT_THAT(problems("include /no/such"), HasSubstr("line 1: /no/such: can't be read"));
+  EXPECT_THAT(problems("include " + folder_), HasSubstr("Is a directory"));
+  EXPECT_THAT(problems("include " + write("a", "\nport x")), HasSubstr("/a, line 2"));
+  EXPECT_THAT(problems("include " + write("a", "include " + folder_ + "./redis.conf")),
               HasSubstr("includes itself"));
 }
 
@@ -133,7 +133,7 @@ TEST_F(RedisConf, BindTakesTheFormsOfRedis) {
   EXPECT_THAT(valid("bind -192.0.2.7 127.0.0.1 127.0.0.1").bind, ElementsAre("127.0.0.1"));
   EXPECT_THAT(valid("", {"--bind", "127.0.0.1 192.0.2.7"}).bind,
               ElementsAre("192.0.2.7", "127.0.0.1"));
-  EXPECT_THAT(load("bind -192.0.2.7").error, HasSubstr("no address"));
+  EXPECT_THAT(problems("bind -192.0.2.7"), HasSubstr("no address"));
   EXPECT_EQ(valid("bind \"\"\nunixsocket /s").port, 0);
   const Config all = valid("bind * -::*");
   EXPECT_EQ(all.bind.front(), "0.0.0.0");
@@ -153,8 +153,8 @@ TEST_F(RedisConf, RenamesApplyInOrder) {
   for (const char* unknown : {"t", "KEYS", ""}) {
     EXPECT_EQ(renames.find_by_full_name(unknown), nullptr) << unknown;
   }
-  EXPECT_THAT(load("rename-command flushal \"\"").error, HasSubstr("not a command"));
-  EXPECT_THAT(load("rename-command get set").error, HasSubstr("another command"));
+  EXPECT_THAT(problems("rename-command flushal \"\""), HasSubstr("not a command"));
+  EXPECT_THAT(problems("rename-command get set"), HasSubstr("another command"));
 }
 
 }  // namespace

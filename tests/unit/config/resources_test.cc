@@ -5,8 +5,6 @@
 
 #include <fstream>
 
-#include "server/config/machine.h"
-
 namespace kindred::config {
 namespace {
 

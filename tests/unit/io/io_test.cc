@@ -82,22 +82,18 @@ class TcpTest : public testing::Test {
   TcpTest() : guard_(loop_, [] { std::abort(); }) { guard_.start(kHangGuardMs); }
 
   void listen(std::function<void(End&)> on_change) {
-    std::string error;
-    listener_ = TcpListener::open(
-        loop_, {"127.0.0.1", 0},
-        [this, on_change](int socket) {
-          server_ = std::make_unique<End>(on_change);
-          server_->connection = TcpConnection::adopt(loop_, socket, *server_);
-        },
-        &error);
-    ASSERT_NE(listener_, nullptr) << error;
+    auto opened = TcpListener::open(loop_, {"127.0.0.1", 0}, [this, on_change](int socket) {
+      server_ = std::make_unique<End>(on_change);
+      server_->connection = TcpConnection::adopt(loop_, socket, *server_);
+    });
+    ASSERT_TRUE(opened) << opened.error();
+    listener_ = std::move(*opened);
   }
   void dial(const std::string& from, std::function<void(End&)> on_change) {
-    std::string error;
     client_ = std::make_unique<End>(std::move(on_change));
     client_->connection =
-        TcpConnection::dial(loop_, from, {"127.0.0.1", listener_->port()}, *client_, &error);
-    ASSERT_NE(client_->connection, nullptr) << error;
+        TcpConnection::dial(loop_, from, {"127.0.0.1", listener_->port()}, *client_);
+    ASSERT_NE(client_->connection, nullptr);
   }
 
   Loop loop_;
@@ -147,16 +143,14 @@ TEST_F(TcpTest, HandlerMayDestroyARefusedConnection) {
   listen([](End&) {});
   const uint16_t port = listener_->port();
   listener_.reset();
-  std::string error;
   client_ = std::make_unique<End>([&](End& end) {
     if (end.is_closed) {
       end.connection.reset();
       loop_.stop();
     }
   });
-  client_->connection =
-      TcpConnection::dial(loop_, "127.0.0.1", {"127.0.0.1", port}, *client_, &error);
-  ASSERT_NE(client_->connection, nullptr) << error;
+  client_->connection = TcpConnection::dial(loop_, "127.0.0.1", {"127.0.0.1", port}, *client_);
+  ASSERT_NE(client_->connection, nullptr);
   loop_.run();
   EXPECT_EQ(client_->close_reason, "connection refused");
 }
@@ -292,11 +286,9 @@ TEST_F(TcpTest, CountsUndeliveredBytes) {
 
 TEST_F(TcpTest, AnAddressInUseIsAnError) {
   listen([](End&) {});
-  std::string error;
-  EXPECT_EQ(TcpListener::open(
-                loop_, {"127.0.0.1", listener_->port()}, [](int) {}, &error),
-            nullptr);
-  EXPECT_NE(error.find("Address already in use"), std::string::npos) << error;
+  const auto second = TcpListener::open(loop_, {"127.0.0.1", listener_->port()}, [](int) {});
+  ASSERT_FALSE(second);
+  EXPECT_NE(second.error().find("Address already in use"), std::string::npos) << second.error();
 }
 
 // Since libuv 1.45, timers run last in an iteration, so the hook may follow in the next one.

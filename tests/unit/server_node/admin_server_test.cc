@@ -25,7 +25,7 @@ class AdminServerTest : public testing::Test {
   AdminServerTest() : guard_(loop_, [] { std::abort(); }), stop_(loop_, [this] { loop_.stop(); }) {
     guard_.start(kHungAfterMs);
     server_ = std::make_unique<AdminServer>(loop_, [this](const HttpRequest&) { return route_; });
-    EXPECT_EQ(server_->listen({"127.0.0.1", 0}), "");
+    EXPECT_TRUE(server_->listen({"127.0.0.1", 0}));
   }
 
   /// Sends `request` and returns everything that the server writes before it disconnects.

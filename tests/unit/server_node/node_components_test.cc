@@ -58,8 +58,9 @@ class NodeComponentsTest : public testing::Test {
     ASSERT_NE(::mkdtemp(base_.data()), nullptr);
     std::string error;
     directory_ = NodeDirectory::open(base_ + "/node").value();
-    log_ = logging::Log::open(config::LogVerbosity::kWarning, base_ + "/log", &error);
-    ASSERT_NE(log_, nullptr) << error;
+    log_ = std::make_unique<logging::Log>(config::LogVerbosity::kWarning, base_ + "/log",
+                                          config::LogFormat::kText);
+    ASSERT_TRUE(log_->open());
   }
   void TearDown() override { std::filesystem::remove_all(base_); }
 

@@ -28,10 +28,10 @@ class Peer final : public peers::PeerLinkEvents {
   }
 
   void listen(uint16_t port) {
-    std::string error;
-    listener = TcpListener::open(
-        loop_, {"127.0.0.1", port}, [this](int socket) { links->serve(socket); }, &error);
-    ASSERT_NE(listener, nullptr) << error;
+    auto opened =
+        TcpListener::open(loop_, {"127.0.0.1", port}, [this](int socket) { links->serve(socket); });
+    ASSERT_TRUE(opened) << opened.error();
+    listener = std::move(*opened);
     address = {"127.0.0.1", listener->port()};
   }
 
@@ -396,11 +396,10 @@ TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
     look();
   });
   std::vector<std::unique_ptr<TcpConnection>> strangers;
-  std::string error;
   for (int i = 0; i < 300; ++i) {
     strangers.push_back(
-        TcpConnection::dial(loop_, "127.0.0.1", {"127.0.0.1", b_.address.port}, handler, &error));
-    ASSERT_NE(strangers.back(), nullptr) << error;
+        TcpConnection::dial(loop_, "127.0.0.1", {"127.0.0.1", b_.address.port}, handler));
+    ASSERT_NE(strangers.back(), nullptr);
   }
   run_until([&] { return ended >= 300 - 256; });
   a_.send(b_, "a member gets in all the same");

@@ -1,13 +1,32 @@
-#include "server/admin/http_request.h"
+#include "server/admin/http.h"
+
+#include <ostream>  // Beast uses this header without including it.
 
 #include <boost/beast/core/string.hpp>
 #include <boost/beast/http/empty_body.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/status.hpp>
+#include <utility>
 
 #include "protocol/resp/base64.h"
 
 namespace kindred::admin {
+
+namespace {
+
+// Vue compiles the console's templates in the browser, which requires 'unsafe-eval'.
+constexpr std::string_view kSecurityHeaders =
+    "Cache-Control: no-store\r\n"
+    "Content-Security-Policy: default-src 'none'; script-src 'self' 'unsafe-eval'; "
+    "style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; "
+    "form-action 'none'; frame-ancestors 'none'\r\n"
+    "Cross-Origin-Resource-Policy: same-origin\r\n"
+    "Referrer-Policy: same-origin\r\n"
+    "X-Content-Type-Options: nosniff\r\n"
+    "X-Frame-Options: DENY\r\n";
+
+}  // namespace
 
 namespace http = boost::beast::http;
 
@@ -94,6 +113,36 @@ std::optional<BasicCredentials> basic_credentials(std::string_view authorization
     return std::nullopt;
   }
   return BasicCredentials{decoded.substr(0, colon), decoded.substr(colon + 1)};
+}
+
+HttpResponse json_response(std::string json) {
+  return {.content_type = "application/json", .body = std::move(json) + "\n", .extra = ""};
+}
+
+HttpResponse plain_response(uint16_t status, std::string_view text) {
+  return {.status = status, .body = std::string(text) + "\n", .extra = ""};
+}
+
+tl::unexpected<HttpResponse> refusal(uint16_t status, std::string_view text, std::string extra) {
+  HttpResponse response = plain_response(status, text);
+  response.extra = std::move(extra);
+  return make_error(std::move(response));
+}
+
+std::string response_bytes(const HttpResponse& response, bool head_only, bool keeps_alive) {
+  const auto reason =
+      boost::beast::http::obsolete_reason(boost::beast::http::int_to_status(response.status));
+  std::string out = "HTTP/1.1 " + std::to_string(response.status) + " ";
+  out.append(reason.data(), reason.size()).append("\r\n");
+  out.append("Content-Type: ").append(response.content_type).append("\r\n");
+  out.append("Content-Length: ").append(std::to_string(response.body.size())).append("\r\n");
+  out.append(kSecurityHeaders);
+  out.append(response.extra);
+  out.append(keeps_alive ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n");
+  if (!head_only) {
+    out.append(response.body);
+  }
+  return out;
 }
 
 }  // namespace kindred::admin

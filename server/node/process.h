@@ -1,10 +1,21 @@
+// How the process runs as a daemon or under a service manager.
 #pragma once
 
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "server/config/config.h"
 
 namespace kindred::node {
+
+/// Continues in a child process with a session of its own. The parent never returns: it exits with
+/// 0 when the child calls detach_daemon(), or with 1 if the child ends first. Call this before
+/// starting threads.
+Result<> start_daemon();
+
+/// Redirects the standard streams to /dev/null and lets the parent exit. Does nothing if no parent
+/// is waiting. Call this on the main thread.
+void detach_daemon();
 
 /// Removes the environment variables of the service managers that `supervised` excludes. Returns
 /// whether one remains. Call this before starting threads.

@@ -1,13 +1,16 @@
+// HTTP requests and responses.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "server/io/tcp.h"
+#include "replication/base/result.h"
+#include "server/io/address.h"
 
 namespace kindred::admin {
 
@@ -70,5 +73,31 @@ class HttpRequestParser {
   std::unique_ptr<Head> head_;  // The request header being parsed.
   std::string unread_;
 };
+
+struct HttpResponse {
+  uint16_t status = 200;
+  std::string content_type = "text/plain; charset=utf-8";
+  std::string body;
+  std::string extra;  // Additional header lines, each ending in CR LF.
+};
+
+/// Sends the response to a request. Call it once, on the server's thread. It does nothing if the
+/// connection or the server is gone.
+using Respond = std::function<void(HttpResponse response)>;
+
+HttpResponse json_response(std::string json);
+
+/// Returns a plain-text response whose body is the single line `text`.
+HttpResponse plain_response(uint16_t status, std::string_view text);
+
+/// Either a value, or the response with which to refuse a request.
+template <typename T = void>
+using Checked = Result<T, HttpResponse>;
+/// Returns a plain_response() as an error. `extra` holds additional header lines.
+tl::unexpected<HttpResponse> refusal(uint16_t status, std::string_view text,
+                                     std::string extra = "");
+
+/// Serializes a response. `head_only` omits the body, as required for HEAD requests.
+std::string response_bytes(const HttpResponse& response, bool head_only, bool keeps_alive);
 
 }  // namespace kindred::admin
