@@ -1,4 +1,4 @@
-// HTTP requests and responses.
+// HTTP requests and responses, and the JSON form of replies.
 #pragma once
 
 #include <cstddef>
@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "protocol/resp/reply_parser.h"
 #include "replication/base/result.h"
 #include "server/io/address.h"
 
@@ -99,5 +100,9 @@ tl::unexpected<HttpResponse> refusal(uint16_t status, std::string_view text,
 
 /// Serializes a response. `head_only` omits the body, as required for HEAD requests.
 std::string response_bytes(const HttpResponse& response, bool head_only, bool keeps_alive);
+
+/// Appends a reply to `out` as JSON. Values that JSON or JavaScript cannot represent become objects
+/// with one member whose name starts with '$' (docs/design/tools.md). Thread-safe.
+void append_json(const resp::Reply& reply, std::string* out);
 
 }  // namespace kindred::admin

@@ -7,7 +7,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/reply_parser.h"
-#include "server/admin/reply_json.h"
+#include "server/admin/http.h"
 #include "server/io/address.h"
 #include "server/metrics/metrics.h"
 

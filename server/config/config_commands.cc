@@ -96,12 +96,8 @@ std::string line_of(const Directive& directive, const Config& config) {
 
 /// Returns the directive that a line sets, resolving aliases, or null if it sets none.
 const Directive* directive_in(std::string_view line) {
-  const size_t begin = line.find_first_not_of(" \t\r");
-  if (begin == std::string_view::npos || line[begin] == '#') {
-    return nullptr;
-  }
-  const size_t end = std::min(line.find_first_of(" \t\r", begin), line.size());
-  const Directive* named = find_directive(line.substr(begin, end - begin));
+  const auto words = split_line(line);
+  const Directive* named = words && !words->empty() ? find_directive(words->front()) : nullptr;
   return named != nullptr && !named->alias_of.empty() ? find_directive(named->alias_of) : named;
 }
 

@@ -498,8 +498,8 @@ Result<> add_user(Config& config, Words words) {
 
 Result<> add_engine_setting(Config& config, Words words) {
   if (words.size() != 2) {
-    return make_error(
-        "must be a name and a value");  // Do not echo the value, which may be a secret.
+    // Do not echo the value, which may be a secret.
+    return make_error("must be a name and a value");
   }
   config.engine_settings.emplace_back(words[0], words[1]);
   return {};

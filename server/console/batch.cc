@@ -8,7 +8,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/resp/base64.h"
 #include "protocol/resp/writer.h"
-#include "server/admin/reply_json.h"
+#include "server/admin/http.h"
 #include "server/session/command_traits.h"
 
 namespace kindred::console {

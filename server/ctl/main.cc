@@ -1,22 +1,134 @@
 // Defines the command line of kindred-ctl (docs/kindred-ctl.md), and runs the chosen subcommand.
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <clocale>
 #include <csignal>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <functional>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
+#include "replication/base/result.h"
+#include "server/client/endpoint.h"
 #include "server/ctl/commands.h"
-#include "server/ctl/connection_options.h"
 
 namespace kindred::ctl {
+
 namespace {
+
+/// What the command line says about one server.
+struct ConnectionOptions {
+  client::Endpoint endpoint;
+  std::string server;  // A host, HOST:PORT or a URL. If it is empty, the server is on this machine.
+  std::string password_file;
+  bool asks_for_password = false;
+  std::optional<uint64_t> database;
+
+  /// Completes `endpoint` and `database` from the other fields. The password comes from the
+  /// environment variable `password_variable` unless an option gives one. An error contains no
+  /// secret.
+  Result<> resolve(const char* password_variable);
+};
+
+/// Returns the value of an environment variable, or an empty string.
+std::string environment_value(const char* name) {
+  const char* value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe)
+  return value != nullptr ? value : "";
+}
+
+/// Returns the value of an environment variable, and hides it from `ps e`.
+std::string take_secret(const char* name) {
+  char* value = std::getenv(name);  // NOLINT(concurrency-mt-unsafe)
+  if (value == nullptr) {
+    return "";
+  }
+  std::string secret = value;
+  std::fill_n(value, secret.size(), '*');
+  return secret;
+}
+
+Result<> apply_server(ConnectionOptions& options) {
+  const std::string& server = options.server;
+  if (server.find("://") != std::string::npos || server.find('@') != std::string::npos) {
+    if (!options.endpoint.set_url(server, &options.database)) {
+      return make_error(
+          "a URL must have the form redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DATABASE]");
+    }
+  } else if (std::ranges::count(server, ':') == 1 || server.starts_with('[')) {
+    if (!options.endpoint.set_address(server)) {
+      return make_error("'" + server + "' is not a valid HOST:PORT");
+    }
+  } else if (!server.empty()) {
+    options.endpoint.host = server;
+  }
+  return {};
+}
+
+/// Applies the variables that configure the node in a container. They are never used for a server
+/// that the command line names.
+void apply_local_node_variables(ConnectionOptions& options) {
+  client::Endpoint& endpoint = options.endpoint;
+  if (endpoint.user.empty() && endpoint.password.empty() && options.password_file.empty()) {
+    endpoint.password = take_secret("KINDRED_REQUIREPASS");
+    options.password_file = environment_value("KINDRED_REQUIREPASS_FILE");
+  }
+  if (const std::string directory = environment_value("KINDRED_CLI_TLS_DIR");
+      !directory.empty() && !endpoint.tls.is_enabled) {
+    endpoint.tls.is_enabled = true;
+    endpoint.tls.ca_file = directory + "/ca.crt";
+    endpoint.tls.certificate_file = directory + "/tls.crt";
+    endpoint.tls.key_file = directory + "/tls.key";
+  }
+}
+
+Result<> ConnectionOptions::resolve(const char* password_variable) {
+  KINDRED_TRY(apply_server(*this));
+  std::string& password = endpoint.password;
+  if (const std::string secret = take_secret(password_variable); password.empty()) {
+    password = secret;
+  }
+  if (server.empty()) {
+    apply_local_node_variables(*this);
+  }
+  if (asks_for_password) {
+    const char* typed = ::getpass("Password: ");  // NOLINT(concurrency-mt-unsafe)
+    password = typed != nullptr ? typed : "";
+  } else if (!password_file.empty()) {
+    std::ifstream file(password_file);
+    if (!std::getline(file, password)) {
+      return make_error("can't read a password from '" + password_file + "'");
+    }
+    password.erase(password.find_last_not_of('\r') + 1);
+  }
+  return {};
+}
+
+/// Overwrites the passwords in the process's arguments, where `ps` would show them.
+void hide_passwords(std::span<char*> arguments) {
+  bool is_next_secret = false;
+  for (char* argument : arguments) {
+    const std::string word = argument;
+    const bool is_option = word == "-a" || word == "--pass" || word == "--password";
+    const bool includes_secret = word.starts_with("-a") || word.starts_with("--pass=") ||
+                                 word.starts_with("--password=") ||
+                                 word.find('@', word.find("://")) != std::string::npos;
+    if (is_next_secret || (includes_secret && !is_option)) {
+      std::fill_n(argument, word.size(), '*');
+    }
+    is_next_secret = is_option;
+  }
+}
 
 constexpr char kFooter[] =
     "Options may precede or follow the subcommand. Without a password option, the\n"
@@ -431,6 +543,7 @@ class CommandLine {
 };
 
 }  // namespace
+
 }  // namespace kindred::ctl
 
 int main(int argc, char** argv) {

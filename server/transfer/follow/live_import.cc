@@ -279,11 +279,11 @@ void Follower::measure_lag() {
 constexpr std::chrono::seconds kQuietTime(2);
 
 /// The default target is Redis's port, so a forgotten option could make an import erase its source.
-void check_target_is_kindred(RetryingClient& target, const std::string& address,
-                             TransferStatus& status) {
+void check_target_is_kindred(RetryingClient& target, const std::string& address) {
   if (info_field(target.call({"INFO", "server"}).text, "kindred_version").empty()) {
-    status.fail("the target " + address + " is not a Kindred node",
-                "Name a Kindred node with -h and -p, and the Redis to import from with --follow.");
+    target.status().fail(
+        "the target " + address + " is not a Kindred node",
+        "Name a Kindred node with -h and -p, and the Redis to import from with --follow.");
   }
 }
 
@@ -486,7 +486,7 @@ class LiveImport {
 
 void run_live_import(const FollowOptions& options, FollowOperator& user, TransferStatus& status) {
   RetryingClient server(options.target, RetryingClient::Role::kLive, status);
-  check_target_is_kindred(server, options.target.address(), status);
+  check_target_is_kindred(server, options.target.address());
   if (options.detaches) {
     return detach_import(options, server, user, status);
   }

@@ -5,8 +5,8 @@
 
 #include "protocol/rdb/payload.h"
 #include "replication/types/hash/hash.h"
-#include "server/transfer/follow/checkpoint.h"
 #include "server/transfer/follow/held_expiry.h"
+#include "server/transfer/follow/import_target.h"
 #include "server/transfer/follow/replica_link.h"
 
 namespace kindred::transfer {
