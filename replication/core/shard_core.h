@@ -74,7 +74,6 @@ struct ShardCore {
   LargeWork large_work;
 
   CompletedProcedures completed_procedures;
-  AwaitedKeys awaited;
   WokenRetries woken_retries;
   ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};
@@ -96,7 +95,7 @@ struct ShardCore {
   PageWork page_work{config, ports, large, store};
   ScannerReads scanner_reads;
   KeyLoads loads{*this};
-  KeyUpdates updates{*this, loads};
+  KeyUpdates updates{*this};
 };
 
 }  // namespace kindred::core

@@ -12,7 +12,7 @@
 #include "replication/atomic/procedure_pause.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
 
 namespace kindred::atomic {
@@ -23,7 +23,6 @@ class LeaderLocator;
 class StepRouter;
 class StringSplitter;
 class VersionQueries;
-class VersionWaits;
 
 /// Runs anti-entropy on a partition with a peer and reports whether it succeeded. The callback may
 /// be empty, and may run within the call.
@@ -35,7 +34,7 @@ struct LogContext {
   core::ShardCore& core;
   core::KeyLoads& loads;
   replica::Replica& replica;
-  replica::CatchUps& catch_ups;
+  replica::KeySync& key_sync;
   LeaderNetwork& network;
   PeerMonitor& monitor;
   LeaderLocator& locator;
@@ -43,7 +42,6 @@ struct LogContext {
   StepRouter& steps;
   StringSplitter& splitter;
   VersionQueries& version_queries;
-  VersionWaits& version_waits;
   ExchangePartition exchange;
   /// Returns this replica's log of a group, or null if it has none.
   std::function<const GroupLog*(uint16_t group)> find_log;
