@@ -7,8 +7,6 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/commit/step_router.h"
-#include "replication/atomic/early_elections.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"
@@ -20,6 +18,7 @@
 
 namespace kindred::atomic {
 
+class Executor;
 class LogReplica;
 
 /// The entry point of this module. It manages leader election and log replication for one shard's
@@ -36,7 +35,6 @@ class Leadership final : public core::GroupLogs {
   SiteRequests& site_requests() { return site_requests_; }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
-  PeerMonitor& monitor() { return monitor_; }
   KeyChecks& key_checks() { return key_checks_; }
   StringSplitter& splitter() { return splitter_; }
 
@@ -44,7 +42,7 @@ class Leadership final : public core::GroupLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
-  void on_distance_changed() { early_elections_.schedule(); }
+  void on_distance_changed() { locator_.schedule_early_elections(); }
   /// Wakes the idle leaders of a drained node, so that they hand their groups over.
   void on_yield();
   /// Implements Shard::transferable_leaderships().
@@ -92,25 +90,20 @@ class Leadership final : public core::GroupLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
-  /// A compact copy of the leadership state that GET and SET need while a group's log is idle.
-  /// Reading it from the LogReplica would cost each request several cache misses.
-  struct IdleReplica {
-    Term term = 0;
-    bool is_leader = false;
-  };
-
   LogReplica* find(uint16_t group) const {
     return group < replicas_.size() ? replicas_[group].get() : nullptr;
   }
+  /// Returns the executor of a group that this node leads, and otherwise null.
+  Executor* executor_of(uint16_t group) const;
   LogReplica& open(uint16_t group);
   Term term_of(uint16_t partition) const;
   bool holds(uint16_t group) const;
   template <typename Visit>
   void for_each_log(uint16_t partition, Visit visit) const;
-  const IdleReplica* find_idle(uint16_t partition) const;
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
   uint16_t bootstrapped_log(uint16_t partition) const;
   void note_followed_transfers(const membership::LogGroups& before);
+  bool settle_partitions(ProcedurePause& pause);
   void discard(uint16_t group, Now now);
   bool are_clean(NodeId from, std::span<const SharedEntry> entries,
                  std::span<const PartitionRounds> rounds);
@@ -121,9 +114,7 @@ class Leadership final : public core::GroupLogs {
 
   core::ShardCore& core_;
   LeaderNetwork network_;
-  PeerMonitor monitor_;
   LeaderLocator locator_;
-  EarlyElections early_elections_{core_, locator_};
   Forwarder forwarder_;
   KeyChecks key_checks_;
   StepRouter steps_;
@@ -133,9 +124,6 @@ class Leadership final : public core::GroupLogs {
   LogContext context_;
   /// The log replicas, indexed by group. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;
-  /// The cached state of idle replicas, indexed by group. An element is cleared before its
-  /// replica's log or role can change.
-  std::vector<std::optional<IdleReplica>> idle_;
   /// The groups whose logs are not idle. The value is true if the group needs every tick,
   /// and false if it only needs occasional cleanup.
   boost::container::flat_map<uint16_t, bool> active_;

@@ -6,6 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
 
 namespace kindred::coordinator {
@@ -21,7 +22,7 @@ constexpr uint64_t kLongRunSpan = 32;
 constexpr uint64_t kRecentWriteMs = 100;
 /// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
 /// asks the leader for confirmation.
-constexpr uint64_t kLeaderAckWaitUs = 25'000;
+constexpr uint64_t kLeaderAckWaitUs = timing::kPeerTimeoutUs / 4;
 /// How often a write checks on a replica or a later SET for which it waits.
 constexpr uint64_t kOrderWatchUs = 1'000;
 
@@ -38,7 +39,7 @@ uint8_t write_replicas(const core::QuorumRule& rule) {
 /// must first elect a leader and take over the key.
 void restart_timeout(const core::ShardCore& core, CoordinatedOp& op, Now now) {
   if (op.spec.timeout_ms == 0) {
-    op.deadline_us = std::max(op.deadline_us, core.large_work.deadline_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core.peers.deadline_after(now.mono_us));
   }
 }
 
@@ -258,7 +259,7 @@ void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   op.epoch = write.epoch;
   op.spec = {};
   op.quorum = {};  // The write has met its own.
-  op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+  op.deadline_us = core_.peers.deadline_after(now.mono_us);
   op.write.dot = dot;
   parts_.requests.pipelines().enter_confirmation(op, write);
   send_confirmation(op, now);
@@ -281,7 +282,7 @@ void LeaderRequests::on_result(CoordinatedOp& op, Result result, const Outcome* 
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
   if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
-    op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core_.peers.deadline_after(now.mono_us));
     result = Result::kReturned;
   }
   if (result == Result::kDone) {
@@ -384,7 +385,7 @@ LeaderRequests::Next LeaderRequests::give_up(CoordinatedOp& op, bool must_order)
 /// need a majority of real replicas.
 LeaderRequests::Next LeaderRequests::await_primaries(CoordinatedOp& op, Now now) {
   const auto may_answer = [&](NodeId node) {
-    return op.write.hint_assignment(node) == nullptr && parts_.leadership.monitor().watch(node);
+    return op.write.hint_assignment(node) == nullptr && core_.peers.watch(node);
   };
   if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
     return give_up(op, /*must_order=*/false);
@@ -398,12 +399,10 @@ LeaderRequests::Next LeaderRequests::await_leader(CoordinatedOp& op, bool must_o
   if (order.phase == WriteOrder::Phase::kConfirming) {
     return Next::kWait;
   }
-  const auto may_answer = [this](NodeId node) {
-    return parts_.leadership.monitor().is_reachable(node);
-  };
+  const auto may_answer = [this](NodeId node) { return core_.peers.watch(node); };
   if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
-    if (order.ask_at_us == 0 || (now.mono_us >= order.ask_at_us &&
-                                 now.mono_us < core_.large_work.extended_deadline_us(op.id))) {
+    if (order.ask_at_us == 0 ||
+        (now.mono_us >= order.ask_at_us && core_.peers.is_progressing(op.id, now))) {
       order.ask_at_us =
           now.mono_us + kLeaderAckWaitUs + core_.topology.partition_distance_us(op.key.partition());
       parts_.requests.wake_at(op, order.ask_at_us);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/atomic/commit/participant.h"
+#include "replication/base/timing.h"
 #include "replication/causal/field_ttl.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/items.h"
@@ -38,7 +39,8 @@ bool FieldExpirer::reaches_every_site(uint16_t partition) const {
 }
 
 bool FieldExpirer::active() const {
-  constexpr uint64_t kSoonMs = 3000;  // This must exceed Shard::kSlowTickMs.
+  constexpr uint64_t kSoonMs =
+      timing::kSlowTickUs * 3 / 1000;  // This must exceed Shard::kSlowTickMs.
   return !attempts_.empty() || core_.field_expiries.has_due(core_.now_ms + kSoonMs) ||
          std::ranges::any_of(postponed_,
                              std::bind_front(&FieldExpirer::reaches_all_replicas, this));
@@ -201,7 +203,7 @@ void FieldExpirer::submit(const Attempt& attempt, Now now) {
   atomic::Forwarder::Submission submission;
   submission.group = core_.topology.log_group(removal.key.partition);
   submission.message.operation = std::make_shared<const OwnedOperation>(removal);
-  submission.deadline_us = core_.large_work.deadline_after(now.mono_us);
+  submission.deadline_us = core_.peers.deadline_after(now.mono_us);
   submission.may_fall_back = true;
   submission.stays_here = attempt.may_remove;  // Another leader would lack what was fetched.
   submission.then = std::bind_front(&FieldExpirer::on_reply, this, attempt.key.hash());

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::repair {
 
@@ -14,7 +15,7 @@ namespace {
 constexpr size_t kPartitionsMax = 2;
 constexpr core::ScanOptions kHandoffScan{
     .work = entropy::BackgroundWork::kTransfers, .entries_max = 128, .values_wanted = true};
-constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
+constexpr uint64_t kHandoffPageTimeoutUs = timing::kSyncTimeoutUs;
 constexpr uint64_t kRetryUs = 50'000;
 
 void request_handoff_digests(core::ShardCore& core, const auto& item, Epoch epoch) {
@@ -136,8 +137,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
 /// Returns true if a large value of the current batch is still on its way to a replica.
 bool OwnershipHandoff::is_transferring(uint16_t partition, Now now) {
   return std::ranges::any_of(items_.ids(), [&](uint64_t id) {
-    return items_.find(id)->partition == partition &&
-           now.mono_us < core_.large_work.extended_deadline_us(id);
+    return items_.find(id)->partition == partition && core_.peers.is_progressing(id, now);
   });
 }
 

@@ -6,15 +6,16 @@
 
 #include "replication/base/assert.h"
 #include "replication/base/bytes.h"
+#include "replication/base/timing.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::replica {
 
 namespace {
 
-constexpr uint64_t kAskAgainUs = 200'000;
+constexpr uint64_t kAskAgainUs = timing::kBackgroundResendUs;
 // A catch-up fails if the peer is unresponsive for this long.
-constexpr uint64_t kCatchUpTimeoutUs = 5'000'000;
+constexpr uint64_t kCatchUpTimeoutUs = timing::kSyncTimeoutUs;
 // The maximum number of attempts. The delay between them doubles each time.
 constexpr uint32_t kCatchUpTriesMax = 8;
 // After this many pages, a catch-up reports progress so that waiting requests do not time out.
@@ -436,11 +437,11 @@ void KeySync::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kPaused) {
     return begin(run, now);
   }
-  const uint64_t progress_us = core_.large_work.progress_us(
-      run.id, run.key.hash(), run.heard_us + core::LargeWork::kKeyWorkUsMax);
+  const uint64_t progress_us =
+      core_.peers.progress_us(run.id, run.key.hash(), run.heard_us + timing::kExtensionUsMax);
   if (now.mono_us >= std::max(run.heard_us, progress_us) + kCatchUpTimeoutUs) {
     end(run, /*ok=*/false, now);
-  } else if (now.mono_us >= core_.large_work.extended_deadline_us(run.id)) {
+  } else if (now.mono_us >= core_.peers.extended_deadline_us(run.id)) {
     ask(run, now);  // Resend the request, since no large reply is in transit.
   }
 }

@@ -1,11 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "replication/atomic/leadership.h"
+#include "replication/base/timing.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/read/scanner.h"
@@ -89,7 +92,7 @@ class Shard {
   }
   /// Reports that a node, which may be this one, is working through a backlog. This restarts the
   /// timeouts of the requests that wait for it.
-  void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
+  void note_busy(NodeId node, Now now) { core_.peers.note_busy(node, now.mono_us); }
   /// Prefetches the partition data that upcoming requests will read.
   void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting
@@ -171,6 +174,11 @@ class Shard {
   /// Requests one SCAN page from a partition of this shard. The result goes to
   /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
+  using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
+  /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores. It must
+  /// not call into the shard. `partition` is the slot's partition in the first layer.
+  void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                      Now now);
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
@@ -249,12 +257,12 @@ class Shard {
   /// it every kTickMs while needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
-  static constexpr uint64_t kTickMs = 5;
+  static constexpr uint64_t kTickMs = timing::kTickUs / 1000;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
   bool needs_slow_tick() const {
     return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
   }
-  static constexpr uint64_t kSlowTickMs = 1000;
+  static constexpr uint64_t kSlowTickMs = timing::kSlowTickUs / 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
@@ -340,6 +348,16 @@ class Shard {
   void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                   Now now);
 
+  struct SlotListing {
+    uint16_t slot = 0;
+    uint32_t limit = 0;
+    KeysAnswer answer;
+    std::vector<std::string> keys = {};
+    core::PartitionScanner scanner = {};
+  };
+  void list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                 Now now);
+
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
@@ -369,6 +387,7 @@ class Shard {
   repair::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
+  std::list<SlotListing> listings_;
 };
 
 }  // namespace kindred::shard

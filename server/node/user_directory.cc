@@ -37,7 +37,7 @@ std::string load_acl_file(const std::string& path, access::Users* users) {
 
 }  // namespace
 
-std::string load_local_users(const config::Config& config, access::Users* users) {
+Result<> load_local_users(const config::Config& config, access::Users* users) {
   if (!config.requirepass.value.empty()) {
     access::User user = users->default_user();
     user.set_only_password(config.requirepass.value);
@@ -45,21 +45,21 @@ std::string load_local_users(const config::Config& config, access::Users* users)
   }
   for (const auto& words : config.users) {
     if (const Result<> added = access::add_configured_user(*users, words); !added) {
-      return "directive 'user': " + added.error();
+      return make_error("directive 'user': " + added.error());
     }
   }
   if (!config.aclfile.empty()) {
     const std::string wrong = load_acl_file(config.aclfile, users);
     if (!wrong.empty()) {
-      return "directive 'aclfile': " + wrong;
+      return make_error("directive 'aclfile': " + wrong);
     }
   }
   const bool is_exposed =
       users->is_restricted() && config.cluster_secret.value.empty() && !config.seeds.empty();
-  return is_exposed ? std::string(config::kUsersNeedSecret) : "";
+  return is_exposed ? Result<>(make_error(std::string(config::kUsersNeedSecret))) : Result<>();
 }
 
-std::string UserDirectory::load() {
+Result<> UserDirectory::load() {
   auto users = std::make_shared<access::Users>();
   local_users_ = users;
   return load_local_users(*config_, users.get());

@@ -13,9 +13,8 @@
 
 namespace kindred::node {
 
-/// Reads the users that the directives and the ACL file define. Returns an error message, or an
-/// empty string on success.
-std::string load_local_users(const config::Config& config, access::Users* users);
+/// Reads the users that the directives and the ACL file define.
+Result<> load_local_users(const config::Config& config, access::Users* users);
 
 /// The operations that UserDirectory needs from the cluster and the workers.
 class UserDirectoryPorts {
@@ -47,8 +46,8 @@ class UserDirectory {
                 TaskRunner& tasks, logging::Log& log)
       : config_(config), ports_(ports), tasks_(tasks), log_(log) {}
 
-  /// Reads the local users. Returns an error message, or an empty string on success.
-  std::string load();
+  /// Reads the local users.
+  Result<> load();
   /// Sets the initial users from the cluster configuration saved on disk, which may be null.
   void start(const membership::ClusterConfig* saved) { users_ = effective_users(saved); }
   /// Returns the users in effect, or null before start().

@@ -7,10 +7,8 @@
 #include <vector>
 
 #include "protocol/record/record.h"
-#include "replication/atomic/log/fragment_assembler.h"
 #include "replication/atomic/log/log_record.h"
 #include "replication/atomic/log/replicated_log.h"
-#include "replication/atomic/log/transaction_records.h"
 #include "replication/core/dead_records.h"
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/topology.h"

@@ -5,6 +5,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/sites/site_rules.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
@@ -88,7 +89,7 @@ class KeyChecks::MajorityCheck final : public Check {
   }
 
  private:
-  static constexpr uint64_t kResendUs = 50'000;
+  static constexpr uint64_t kResendUs = timing::kUrgentResendUs;
 
   void advance(Now now) override {
     const uint16_t partition = key().partition;
@@ -97,9 +98,9 @@ class KeyChecks::MajorityCheck final : public Check {
     }
     // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
     // still making progress on loading a large record.
-    const uint64_t start_us = core.busy.timeout_start_us(partition, began_us);
-    if (now.mono_us > core.large_work.deadline_after(start_us) && count(Peer::kSyncing) == 0 &&
-        now.mono_us > core.large_work.extended_deadline_us(name.hash())) {
+    const uint64_t start_us = core.peers.timeout_start_us(partition, began_us);
+    if (now.mono_us > core.peers.deadline_after(start_us) && count(Peer::kSyncing) == 0 &&
+        now.mono_us > core.peers.extended_deadline_us(name.hash())) {
       return finish(/*ok=*/false, now);
     }
     const bool resends = now.mono_us >= ask_at_us_;
@@ -200,7 +201,7 @@ class KeyChecks::VersionCheck final : public Check {
   }
 
   void begin(const KeyVersion& version, Until until, Now now) {
-    constexpr uint64_t kDelayUsMin = 5'000;
+    constexpr uint64_t kDelayUsMin = timing::kTickUs;
     wanted_ = version.context;
     holder_ = version.holder;
     until_ = until;
@@ -265,8 +266,8 @@ class KeyChecks::VersionCheck final : public Check {
     // A large key that is arriving or being stored would be transferred twice.
     const bool is_arriving = now.mono_us < std::min(core.large.progress_us(ref.hash) +
                                                         core.topology.request_timeout_us() / 4,
-                                                    began_us + core::LargeWork::kKeyWorkUsMax / 2);
-    if (source_ != 0 && peers_[source_] == Peer::kSyncing ? all.monitor_.watch(source_)
+                                                    began_us + timing::kExtensionUsMax / 2);
+    if (source_ != 0 && peers_[source_] == Peer::kSyncing ? core.peers.watch(source_)
                                                           : is_arriving) {
       return;
     }
@@ -280,7 +281,7 @@ class KeyChecks::VersionCheck final : public Check {
       return finish(/*ok=*/true, now);
     }
     peers_.clear();
-    ask_at_us_ = now.mono_us + PeerMonitor::kTimeoutUs;
+    ask_at_us_ = now.mono_us + timing::kPeerTimeoutUs;
   }
 
   /// Returns the known holder first, then the other replicas by distance, and finally 0.
@@ -302,8 +303,8 @@ class KeyChecks::VersionCheck final : public Check {
   NodeId source_ = 0;  // The replica that was asked last, or 0.
 };
 
-KeyChecks::KeyChecks(core::ShardCore& core, replica::KeySync& key_sync, PeerMonitor& monitor)
-    : core_(core), key_sync_(key_sync), monitor_(monitor), counter_(core.config.id_seed) {}
+KeyChecks::KeyChecks(core::ShardCore& core, replica::KeySync& key_sync)
+    : core_(core), key_sync_(key_sync), counter_(core.config.id_seed) {}
 
 KeyChecks::~KeyChecks() = default;
 

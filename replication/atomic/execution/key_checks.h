@@ -6,7 +6,6 @@
 #include <memory>
 #include <vector>
 
-#include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/site_messages.h"
 #include "replication/replica/key_sync.h"
@@ -24,7 +23,7 @@ class KeyChecks {
   /// accepted its term.
   using IsEligible = std::function<bool(NodeId peer)>;
 
-  KeyChecks(core::ShardCore& core, replica::KeySync& key_sync, PeerMonitor& monitor);
+  KeyChecks(core::ShardCore& core, replica::KeySync& key_sync);
   ~KeyChecks();
 
   /// Makes this replica and a majority merge each other's versions of `key`. `owner` identifies the
@@ -68,7 +67,6 @@ class KeyChecks {
 
   core::ShardCore& core_;
   replica::KeySync& key_sync_;
-  PeerMonitor& monitor_;
   uint64_t counter_;
   std::map<MessageId, VersionCheck*> awaiting_;  // The checks that run() examines.
   std::map<MessageId, std::unique_ptr<Check>> checks_;

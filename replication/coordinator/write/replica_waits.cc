@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
 #include "replication/core/tombstone_grace.h"
 
@@ -11,8 +12,8 @@ namespace kindred::coordinator {
 namespace {
 
 // The results are polled, because the callback of an exchange must not start another exchange.
-constexpr uint64_t kRoundPollUs = 5'000;
-constexpr uint64_t kRoundRetryUs = 200'000;
+constexpr uint64_t kRoundPollUs = timing::kTickUs;
+constexpr uint64_t kRoundRetryUs = timing::kBackgroundResendUs;
 
 }  // namespace
 

@@ -171,7 +171,7 @@ TEST_F(NodeComponentsTest, CatalogServiceRepliesOnlyToADifferentDigest) {
 
 TEST_F(NodeComponentsTest, UserDirectoryStoresUsersInTheClusterConfiguration) {
   UserDirectory users(config_, host_, host_, *log_);
-  ASSERT_EQ(users.load(), "");
+  ASSERT_TRUE(users.load());
   users.start(nullptr);
   std::string result = "no reply";
   const auto add_user = [&] {
