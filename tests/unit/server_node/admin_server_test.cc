@@ -76,7 +76,7 @@ TEST_F(AdminServerTest, AnswersTwoRequestsInOnePiece) {
 }
 
 TEST_F(AdminServerTest, RefusesWithoutWaitingForTheBody) {
-  route_ = plain_response(403, "no");
+  route_ = refusal(403, "no");
   EXPECT_THAT(exchange("POST / HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"),
               StartsWith("HTTP/1.1 403 "));
 }
