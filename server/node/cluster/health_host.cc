@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/config/cluster_directives.h"
 #include "server/worker/settings.h"
 #include "server/worker/shard/shard_driver.h"
 
@@ -52,7 +51,7 @@ void HealthHost::refresh() {
 void HealthHost::check_memory() {
   using enum health::MemoryPressure;
   const uint64_t now_us = io::Loop::mono_us();
-  const CacheSettings cache = config::cache_settings(*context_.config);
+  const CacheSettings cache = context_.config->cache;
   session::SharedCounters& counters = context_.shared.sessions;
 
   const bool is_serving = context_.state.is_ready && !context_.state.is_stopping;
@@ -74,8 +73,7 @@ void HealthHost::check_memory() {
 
 void HealthHost::member_down(NodeId member) {
   const membership::Member* down = channel_.cluster_config()->find_member(member);
-  if (down != nullptr && context_.state.is_ready &&
-      config::cache_settings(*context_.config).evicts()) {
+  if (down != nullptr && context_.state.is_ready && context_.config->cache.evicts()) {
     context_.log.warning("The tombstones of evicted keys will accumulate while " + down->name +
                          " is unreachable; restart it, or remove it with RING REMOVE");
   }

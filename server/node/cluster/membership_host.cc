@@ -7,7 +7,7 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "replication/base/fields.h"
-#include "server/io/interfaces.h"
+#include "server/io/address.h"
 #include "server/io/random_number.h"
 
 namespace kindred::node {
@@ -175,7 +175,7 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.zone = context_.config->zone;
   config.datacenter = context_.config->datacenter;
   config.weight = context_.config->weight;
-  for (const config::SeedAddress& seed : context_.config->seeds) {
+  for (const membership::Address& seed : context_.config->seeds) {
     if (io::is_numeric(seed.host)) {
       config.seeds.push_back({seed.host, seed.port});
     }

@@ -8,8 +8,8 @@
 #include "replication/membership/cluster.h"
 #include "replication/ports/large_ports.h"
 #include "server/access/password.h"
-#include "server/config/listening.h"
 #include "server/config/resources.h"
+#include "server/config/secrets.h"
 #include "server/io/random_number.h"
 
 namespace kindred::node {

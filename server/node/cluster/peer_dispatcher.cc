@@ -4,7 +4,7 @@
 #include <variant>
 
 #include "replication/ports/large_ports.h"
-#include "server/config/listening.h"
+#include "server/config/secrets.h"
 
 namespace kindred::node {
 namespace {
