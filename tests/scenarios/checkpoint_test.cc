@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "replication/atomic/log/log_record.h"
 #include "tests/scenarios/leader_cluster.h"
 
 namespace kindred::leader_test {
@@ -67,6 +68,47 @@ TEST_F(Checkpoints, ANewLeaderResendsOnlyWhatAFollowerLacksAndAsksForACheckpoint
   EXPECT_EQ(run(2, increment()).integer, 52);
   EXPECT_LT(most_entries, 5U);
   EXPECT_GT(world_.peer(2).checkpoint_requests, 0U);
+  world_.observe = nullptr;
+}
+
+// After a majority has lost data, a new leader uses the indexes of committed entries again.
+TEST_F(Checkpoints, AFollowerDiscardsCommittedEntriesThatConflictWithTheLeadersBase) {
+  LeaderMessage envelope;
+  SharedEntry last_entry;
+  AppendReply progress;
+  world_.observe = [&](NodeId from, const Message& message) {
+    if (carries_entries(message)) {
+      envelope = std::get<LeaderMessage>(message);
+      last_entry = leader_body<AppendRequest>(message)->entries.back();
+    } else if (const auto* reply = leader_body<AppendReply>(message);
+               reply != nullptr && from == 3) {
+      progress = *reply;
+    }
+  };
+  stall_everywhere_and_count_to(10);
+  isolate(3);
+  ASSERT_EQ(shard(3).log_entries(), 10U);
+
+  // The new leader has truncated its log in the middle of the entries that node 3 still keeps.
+  const LogPosition base{last_entry->position.term + 1, last_entry->position.index - 5};
+  const auto append_at_follower = [&](const std::vector<SharedEntry>& entries) {
+    const LeaderMessageBody body = AppendRequest{
+        base.term, /*probe=*/1, {base, {}}, {}, base, base.index + entries.size(), entries};
+    envelope.body = &body;
+    shard(3).receive(2, envelope, world_.now);
+    hop();
+  };
+  append_at_follower({});
+  EXPECT_EQ(shard(3).log_entries(), 0U);
+  EXPECT_EQ(progress.term, base.term);
+  EXPECT_EQ(progress.applied, base.index) << "The old entries still count as not durable.";
+
+  LogEntry next = *last_entry;
+  next.position = {base.term, base.index + 1};
+  next.previous_term = base.term;
+  append_at_follower({atomic::seal_entry(next)});
+  EXPECT_EQ(progress.status, AppendReply::Status::kOk);
+  EXPECT_EQ(progress.stored, base.index + 1);
   world_.observe = nullptr;
 }
 

@@ -19,7 +19,7 @@ namespace kindred::atomic {
 /// they hold the data of a majority.
 class PartitionMerges {
  public:
-  /// A peer is asked for the same partition at most once in `retry_us`, plus a round trip.
+  /// A failed exchange is repeated no sooner than `retry_us`, plus a round trip, after it began.
   PartitionMerges(LogContext& context, uint16_t group, uint64_t retry_us)
       : context_(context), group_(group), retry_us_(retry_us) {}
 
