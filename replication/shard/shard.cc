@@ -31,7 +31,7 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
                     site_repair_.exchange(partition, peer, now, std::move(done));
                   }),
       coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_,
-                   std::bind_front(&repair::SiteRepair::exchange, &site_repair_)),
+                   std::bind_front(&sync::SiteRepair::exchange, &site_repair_)),
       bootstrap_(core_, catch_ups_),
       ownership_handoff_(core_, catch_ups_, coordinator_),
       hinted_handoff_(core_, replica_),
@@ -233,7 +233,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return sweep_.on_stored(token, ok);
     case core::IdKind::kExchangedKey:
       return anti_entropy_.step(
-          now, [&](repair::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
+          now, [&](sync::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
     default:
       return;  // The other components never wait for a storage write.
   }
@@ -381,7 +381,7 @@ void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> en
     case core::IdKind::kTreeAnswer:
       return tree_responder_.on_range_read(token, ok, entries, done);
     case core::IdKind::kExchange:
-      return anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
+      return anti_entropy_.step(now, [&](sync::Exchanges& exchanges) {
         exchanges.on_range_read(token, ok, entries, done, now);
       });
     default:
@@ -613,7 +613,7 @@ void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
     hinted_handoff_.on_ack(from, message, now);
   } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
     anti_entropy_.step(now,
-                       [&](repair::Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
+                       [&](sync::Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
   } else {
     coordinator_.on_ack(from, message, now);
   }
@@ -632,7 +632,7 @@ void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
     ownership_handoff_.on_fetch_reply(from, message, now);
   } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
     anti_entropy_.step(
-        now, [&](repair::Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
+        now, [&](sync::Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
   } else if (core::TableId::kind_of(message.id) == core::IdKind::kKeyCheck) {
     leadership_.key_checks().on_reply(from, message, now);
   } else {
@@ -683,13 +683,12 @@ void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
 
 void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
   anti_entropy_.step(
-      now, [&](repair::Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
+      now, [&](sync::Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
 }
 
 void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
-  anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
-    exchanges.on_key_digests_reply(from, message, now);
-  });
+  anti_entropy_.step(
+      now, [&](sync::Exchanges& exchanges) { exchanges.on_key_digests_reply(from, message, now); });
 }
 
 void Shard::seal() {

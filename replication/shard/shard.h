@@ -15,26 +15,26 @@
 #include "replication/core/store/key_loads.h"
 #include "replication/core/waiting/key_waits.h"
 #include "replication/eviction/evictor.h"
+#include "replication/maintenance/damage_repair.h"
+#include "replication/maintenance/field_expirer.h"
+#include "replication/maintenance/reaper.h"
+#include "replication/maintenance/sweep.h"
+#include "replication/maintenance/tree_keeper.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
-#include "replication/repair/anti_entropy.h"
-#include "replication/repair/bootstrap.h"
-#include "replication/repair/damage_repair.h"
-#include "replication/repair/field_expirer.h"
-#include "replication/repair/hinted_handoff.h"
-#include "replication/repair/ownership_handoff.h"
-#include "replication/repair/reaping/reaper.h"
-#include "replication/repair/resync.h"
-#include "replication/repair/site_repair.h"
-#include "replication/repair/sweep.h"
-#include "replication/repair/tree_keeper.h"
 #include "replication/replica/difference_responder.h"
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_responder.h"
+#include "replication/sync/anti_entropy.h"
+#include "replication/sync/bootstrap.h"
+#include "replication/sync/hinted_handoff.h"
+#include "replication/sync/ownership_handoff.h"
+#include "replication/sync/resync.h"
+#include "replication/sync/site_repair.h"
 
 namespace kindred::shard {
 
@@ -223,9 +223,9 @@ class Shard {
   }
   /// Like repair(), but first has every replica verify its stored data and repair any damage.
   void scrub_and_repair(uint16_t partition, RepairToken token, Now now) {
-    scrubber_.request(
-        partition, /*everywhere=*/true,
-        std::bind_front(&repair::AntiEntropy::repair, &anti_entropy_, partition, token), now);
+    scrubber_.request(partition, /*everywhere=*/true,
+                      std::bind_front(&sync::AntiEntropy::repair, &anti_entropy_, partition, token),
+                      now);
   }
   /// Verifies the stored data of all local replicas as soon as possible.
   void scrub_all(Now now);
@@ -352,23 +352,23 @@ class Shard {
   replica::DifferenceResponder difference_responder_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
-  repair::ReplicaBootstrap bootstrap_;
-  repair::OwnershipHandoff ownership_handoff_;
-  repair::HintedHandoff hinted_handoff_;
+  sync::ReplicaBootstrap bootstrap_;
+  sync::OwnershipHandoff ownership_handoff_;
+  sync::HintedHandoff hinted_handoff_;
   coordinator::Scanner scanner_;
-  repair::Sweep sweep_;
-  repair::Scrubber scrubber_{core_};
-  repair::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
-  repair::TreeKeeper tree_keeper_;
+  maintenance::Sweep sweep_;
+  maintenance::Scrubber scrubber_{core_};
+  maintenance::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
+  maintenance::TreeKeeper tree_keeper_;
   replica::TreeResponder tree_responder_;
-  repair::AntiEntropy anti_entropy_;
-  repair::Resync resync_{core_, anti_entropy_};
-  repair::SiteRepair site_repair_{
+  sync::AntiEntropy anti_entropy_;
+  sync::Resync resync_{core_, anti_entropy_};
+  sync::SiteRepair site_repair_{
       core_, anti_entropy_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
-  repair::Reaper reaper_;
+  maintenance::Reaper reaper_;
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
+  maintenance::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
 };

@@ -91,7 +91,7 @@ metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) con
   metrics.node_name = membership.record().name;
   metrics.cluster_enabled = config.cluster_enabled;
   metrics.engine = config.storage_engine;
-  metrics.durability = repair::durability_word(
+  metrics.durability = sync::durability_word(
       worker::effective_durability(config.durability, sources_.storage.capabilities()));
   metrics.node_id = membership.self();
   if (cluster != nullptr) {

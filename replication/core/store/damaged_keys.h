@@ -14,8 +14,8 @@ enum class Damage : uint8_t {
 };
 
 /// The keys of a shard whose stored data is damaged, by key hash. Whatever meets damage reports it
-/// here, and repair::DamageRepair works off the entries (docs/design/storage.md). Their number is
-/// limited, and nothing is stored, because a key that was left out is reported when it is next
+/// here, and maintenance::DamageRepair works off the entries (docs/design/storage.md). Their number
+/// is limited, and nothing is stored, because a key that was left out is reported when it is next
 /// read.
 class DamagedKeys {
  public:

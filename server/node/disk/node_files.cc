@@ -40,8 +40,8 @@ std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
     return error;
   }
   const std::optional<std::string> boot = directory.read(kBootFile, &error);
-  repair::BootRecord before;
-  if (boot && repair::decode_boot_record(*boot, &before)) {
+  sync::BootRecord before;
+  if (boot && sync::decode_boot_record(*boot, &before)) {
     files->boot = before;
   } else if (boot) {
     files->warning = "'" + directory.path_of(kBootFile) +

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "replication/membership/node_record.h"
-#include "replication/repair/boot_record.h"
+#include "replication/sync/boot_record.h"
 #include "server/node/disk/node_directory.h"
 
 namespace kindred::node {
@@ -14,7 +14,7 @@ struct NodeFiles {
   membership::NodeRecord record;  // Default-constructed if the directory has no node record.
   /// How the previous run ended, or nullopt if the boot file is missing or damaged. In that case
   /// the node assumes that it lost writes, and copies its data from other nodes.
-  std::optional<repair::BootRecord> boot;
+  std::optional<sync::BootRecord> boot;
   std::string warning;  // A message to log, if any.
 };
 

@@ -81,9 +81,9 @@ std::string StorageLifecycle::open(
     log_.warning(files.warning);
   }
   loaded_record_ = std::move(files.record);
-  repair::BootSituation situation;
+  sync::BootSituation situation;
   situation.has_record = files.boot.has_value();
-  situation.before = files.boot.value_or(repair::BootRecord{});
+  situation.before = files.boot.value_or(sync::BootRecord{});
   situation.machine_boot_id = machine_boot_id();
   situation.engine = config_->storage_engine;
 
@@ -126,15 +126,15 @@ std::string StorageLifecycle::open(
 // Records on disk that the node has started. The old boot file says how the previous run ended,
 // which determines whether writes were lost and whether the saved Merkle trees are valid. It is
 // overwritten last, so that a crash during this function does not lose that information.
-std::string StorageLifecycle::record_startup(const repair::BootSituation& situation) {
+std::string StorageLifecycle::record_startup(const sync::BootSituation& situation) {
   std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
-                                              repair::replicas_need_bootstrap(situation));
+                                              sync::replicas_need_bootstrap(situation));
   if (error.empty()) {
     error = adopt_saved_trees(situation);
   }
-  return error.empty() ? directory_->write(
-                             kBootFile, repair::encode_boot_record(boot_record(boot_durability_)))
-                       : error;
+  return error.empty()
+             ? directory_->write(kBootFile, sync::encode_boot_record(boot_record(boot_durability_)))
+             : error;
 }
 
 // Continues startup although the disk is not writable. Reads can be served, but writes are blocked
@@ -161,7 +161,7 @@ std::string StorageLifecycle::start_read_only(const std::string& error) {
   }
   has_written_ = false;
   log_.warning(error + "; serving reads only until the disk is writable again");
-  held_writes_.emplace([this, boot = repair::encode_boot_record(boot_record(boot_durability_))] {
+  held_writes_.emplace([this, boot = sync::encode_boot_record(boot_record(boot_durability_))] {
     plugins::Engine& engine = *engines_.front();
     const bool can_sync = engine_capabilities_.can_sync;
     plugins::Status status =
@@ -180,7 +180,7 @@ std::string StorageLifecycle::start_read_only(const std::string& error) {
   return "";
 }
 
-repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
+sync::BootRecord StorageLifecycle::boot_record(Durability durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
@@ -286,7 +286,7 @@ std::string StorageLifecycle::erase_former_cluster_data() {
 // Decides whether the Merkle trees saved at the last shutdown can be used. The marker that declares
 // them valid is removed from the engine in either case, because new writes will make the saved
 // trees stale.
-std::string StorageLifecycle::adopt_saved_trees(const repair::BootSituation& situation) {
+std::string StorageLifecycle::adopt_saved_trees(const sync::BootSituation& situation) {
   if (!storage::can_save_replicas(engine_capabilities_)) {
     return "";
   }
@@ -295,8 +295,7 @@ std::string StorageLifecycle::adopt_saved_trees(const repair::BootSituation& sit
     return "storage engine '" + config_->storage_engine + "': " + taken.status.text();
   }
   const bool is_trusted = !inherited_.replicas_bootstrapping && !inherited_.salvages &&
-                          situation.before.clean_stop &&
-                          !repair::replicas_need_bootstrap(situation);
+                          situation.before.clean_stop && !sync::replicas_need_bootstrap(situation);
   shutdown_marker_ = is_trusted ? taken.mark : std::nullopt;
   return "";
 }
@@ -353,9 +352,9 @@ std::string StorageLifecycle::close(bool is_clean) {
   if (!is_clean || !has_new_writes) {
     return "";
   }
-  repair::BootRecord clean = boot_record(least_durability_);
+  sync::BootRecord clean = boot_record(least_durability_);
   clean.clean_stop = true;
-  return directory_->write(kBootFile, repair::encode_boot_record(clean));
+  return directory_->write(kBootFile, sync::encode_boot_record(clean));
 }
 
 StorageFault StorageLifecycle::worst_fault() const {
@@ -368,7 +367,7 @@ bool StorageLifecycle::needs_reopen() const {
 
 std::string StorageLifecycle::prepare_durability(Durability durability) {
   boot_durability_ = std::min(boot_durability_, durability);
-  return repair::encode_boot_record(boot_record(boot_durability_));
+  return sync::encode_boot_record(boot_record(boot_durability_));
 }
 
 void StorageLifecycle::commit_durability(Durability durability) {

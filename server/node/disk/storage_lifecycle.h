@@ -11,7 +11,7 @@
 #include "protocol/record/saved_replica.h"
 #include "replication/membership/node_record.h"
 #include "replication/ports/ports.h"
-#include "replication/repair/boot_record.h"
+#include "replication/sync/boot_record.h"
 #include "server/config/config.h"
 #include "server/log/log.h"
 #include "server/node/disk/node_directory.h"
@@ -83,12 +83,12 @@ class StorageLifecycle {
 
  private:
   std::string open_engine(const plugins::OpenOptions& options);
-  std::string record_startup(const repair::BootSituation& situation);
+  std::string record_startup(const sync::BootSituation& situation);
   std::string start_read_only(const std::string& error);
   std::string record_bootstrap_needed(bool is_needed);
   std::string erase_former_cluster_data();
-  std::string adopt_saved_trees(const repair::BootSituation& situation);
-  repair::BootRecord boot_record(Durability durability) const;
+  std::string adopt_saved_trees(const sync::BootSituation& situation);
+  sync::BootRecord boot_record(Durability durability) const;
   bool accepts_writes() const { return worst_fault() == StorageFault::kNone; }
 
   const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.

@@ -12,7 +12,7 @@
 
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
-#include "replication/repair/boot_record.h"
+#include "replication/sync/boot_record.h"
 #include "tests/sim/checkers/seen_writes.h"
 #include "tests/sim/world/page_file.h"
 
@@ -64,7 +64,7 @@ struct DiskKey {
 struct NodeFiles {
   std::string record;               // The node record, or empty if there is none.
   std::deque<std::string> pending;  // Node records that are not synced yet.
-  std::optional<repair::BootRecord> boot;
+  std::optional<sync::BootRecord> boot;
 };
 
 /// A backup of a data directory.

@@ -531,9 +531,9 @@ NodeRecord SimNode::boot() {
     encode_node_record(record, &files.record);
   }
   const Durability durability = cluster_.plan().durability;
-  repair::BootSituation situation;
+  sync::BootSituation situation;
   situation.has_record = files.boot.has_value();
-  situation.before = files.boot.value_or(repair::BootRecord{});
+  situation.before = files.boot.value_or(sync::BootRecord{});
   situation.machine_boot_id = std::to_string(machine_run_);
   situation.engine = kEngine;
   situation.engine_persistent = durability != Durability::kMemory;
@@ -541,11 +541,11 @@ NodeRecord SimNode::boot() {
   const bool has_other_copies =
       record.cluster_config != nullptr && record.cluster_config->ring.list_length() > 1;
   if (has_other_copies && !record.replicas_bootstrapping &&
-      repair::replicas_need_bootstrap(situation)) {
+      sync::replicas_need_bootstrap(situation)) {
     record.replicas_bootstrapping = true;
     encode_node_record(record, &files.record);
   }
-  files.boot = repair::BootRecord{false, situation.machine_boot_id, durability, kEngine};
+  files.boot = sync::BootRecord{false, situation.machine_boot_id, durability, kEngine};
   return record;
 }
 

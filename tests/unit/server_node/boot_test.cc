@@ -1,4 +1,4 @@
-#include "replication/repair/boot_record.h"
+#include "replication/sync/boot_record.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 
 namespace kindred {
 
-using namespace repair;
+using namespace sync;
 
 namespace {
 

@@ -27,7 +27,7 @@ class NodeFilesTest : public testing::Test {
     directory_ = NodeDirectory::open(base_ + "/node", &error);
     ASSERT_NE(directory_, nullptr) << error;
     peer::encode_node_record(membership_test::sample_record(), &record_);
-    boot_ = repair::encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
+    boot_ = sync::encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
     ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
     ASSERT_EQ(directory_->write(kBootFile, boot_), "");
   }
@@ -80,18 +80,18 @@ TEST_F(NodeFilesTest, ARecordFromBeforeKindred010IsRefusedWithAdvice) {
 TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
   for (const bool is_clean : {true, false}) {
     for (const auto durability : {Durability::kMemory, Durability::kLogged, Durability::kSynced}) {
-      const repair::BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
-      const std::string bytes = repair::encode_boot_record(sound);
-      repair::BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
-      const bool needed = repair::replicas_need_bootstrap(situation);
+      const sync::BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
+      const std::string bytes = sync::encode_boot_record(sound);
+      sync::BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
+      const bool needed = sync::replicas_need_bootstrap(situation);
       for (size_t place = 0; place < bytes.size(); ++place) {
         ASSERT_EQ(directory_->write(kBootFile, flipped(bytes, place)), "");
         NodeFiles files;
         ASSERT_EQ(read_node_files(*directory_, &files), "") << place;
         EXPECT_EQ(files.warning.empty(), files.boot.has_value());
         situation.has_record = files.boot.has_value();
-        situation.before = files.boot.value_or(repair::BootRecord{});
-        EXPECT_TRUE(repair::replicas_need_bootstrap(situation) || !needed) << place;
+        situation.before = files.boot.value_or(sync::BootRecord{});
+        EXPECT_TRUE(sync::replicas_need_bootstrap(situation) || !needed) << place;
       }
     }
   }
