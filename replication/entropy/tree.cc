@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <functional>
+#include <limits>
 #include <numeric>
 #include <utility>
 
@@ -88,6 +89,35 @@ uint8_t MerkleTree::level_max_for(size_t trees, size_t bytes) {
   const size_t leaves = bytes / sizeof(uint64_t) / std::max<size_t>(trees, 1);
   const auto level = static_cast<uint8_t>(leaves == 0 ? 0 : std::bit_width(leaves) - 1);
   return std::clamp(level, kLevelMin, kLevelMax);
+}
+
+void TreeBuild::note(KeyPosition key, Digest before, Digest after) {
+  if (read_to_ && key <= *read_to_) {
+    tree_.update(key, before, after);
+  } else {
+    written_[key] = after;
+  }
+}
+
+void TreeBuild::begin_page() {
+  written_.clear();
+}
+
+void TreeBuild::add(KeyPosition key, Digest digest) {
+  if (written_.count(key) == 0) {
+    tree_.update(key, 0, digest);
+  }
+}
+
+void TreeBuild::end_page(KeyPosition last) {
+  for (auto it = written_.begin(); it != written_.end() && it->first <= last; ++it) {
+    tree_.update(it->first, 0, it->second);
+  }
+  read_to_ = last;
+}
+
+void TreeBuild::end_last_page() {
+  end_page(KeyPosition{std::numeric_limits<SlotIndex>::max(), ~uint64_t{0}});
 }
 
 }  // namespace kindred::entropy

@@ -49,10 +49,6 @@ bool ReplicaTree::note_fruitless_exchange() {
   return true;
 }
 
-void ReplicaTree::reset() {
-  shape(tree_.slots());
-}
-
 void ReplicaTree::deepen(uint8_t level_max) {
   if (tree_.keys() == 0 && tree_.level() < level_max) {
     tree_ = entropy::MerkleTree(tree_.slots(), level_max);
@@ -77,16 +73,10 @@ void ReplicaTree::begin_build_at(uint8_t level) {
   build_ = std::make_unique<entropy::TreeBuild>(tree_.slots(), level);
 }
 
-void ReplicaTree::begin_check() {
-  build_ = std::make_unique<entropy::TreeBuild>(tree_.slots(), tree_.level());
-}
-
 bool ReplicaTree::finish_check() {
-  const entropy::MerkleTree before = std::exchange(tree_, build_->take());
-  build_.reset();
-  is_unchecked_ = false;
+  const entropy::MerkleTree before = std::move(tree_);
+  finish_build();
   tree_.fold(before.level());
-  built_root_ = tree_.root();
   return tree_ == before;
 }
 

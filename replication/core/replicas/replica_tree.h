@@ -5,7 +5,6 @@
 #include <optional>
 
 #include "replication/entropy/tree.h"
-#include "replication/entropy/tree_build.h"
 
 namespace kindred::core {
 
@@ -40,7 +39,7 @@ class ReplicaTree {
   /// rebuild, unless it has not changed since it was last rebuilt. Returns true if it was marked.
   [[nodiscard]] bool note_fruitless_exchange();
   /// Empties the tree after the replica was emptied or removed.
-  void reset();
+  void reset() { shape(tree_.slots()); }
 
   /// Gives an empty tree its maximum depth, in preparation for adding many keys before the next
   /// fit().
@@ -53,7 +52,7 @@ class ReplicaTree {
   /// Asks for another verification, unless the tree is empty or will be rebuilt anyway.
   void request_check() { is_unchecked_ = is_unchecked_ || (is_exact_ && tree_.keys() != 0); }
   /// Starts building a second tree from storage, in order to verify the current one.
-  void begin_check();
+  void begin_check() { begin_build_at(tree_.level()); }
   /// Replaces the tree with the one that begin_check() started. Returns false if they differed.
   [[nodiscard]] bool finish_check();
 

@@ -1,4 +1,4 @@
-#include "replication/entropy/tree_build.h"
+#include "replication/entropy/tree.h"
 
 #include <gtest/gtest.h>
 
