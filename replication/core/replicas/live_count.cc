@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <tuple>
+#include <utility>
 
 #include "replication/causal/field_ttl.h"
 #include "replication/causal/write.h"
@@ -91,38 +92,30 @@ void LiveCount::change(std::string_view key, const KeyStats& before, const KeySt
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
-  written_ += (after.written ? 1 : 0) - (before.written ? 1 : 0);
-  crowded_ += (after.needs_pruning ? 1 : 0) - (before.needs_pruning ? 1 : 0);
-  if (before.written) {
-    --by_siblings_[histogram_bucket(before.siblings)];
-    --by_clock_[histogram_bucket(before.clock)];
-  }
-  if (after.written) {
-    ++by_siblings_[histogram_bucket(after.siblings)];
-    ++by_clock_[histogram_bucket(after.clock)];
-  }
-  auto add = [this, key](const KeyStats& stats, int64_t by) {
-    const int64_t bytes = by * static_cast<int64_t>(live_bytes_of(key, stats));
-    if (stats.live && stats.expiry_time_ms == 0) {
-      live_ += by;
-      live_bytes_ += bytes;
-    } else if (stats.live) {
-      add_expiring(stats.expiry_time_ms, {by, bytes});
-    }
-  };
-  add(before, -1);
-  add(after, +1);
+  add(before, {-uint64_t{1}, -live_bytes_of(key, before)});
+  add(after, {1, live_bytes_of(key, after)});
 }
 
-void LiveCount::add_expiring(uint64_t expiry_time_ms, Amount by) {
-  const uint64_t tick = tick_of(expiry_time_ms);
-  if (tick <= passed_tick_) {
-    return;  // The key has already expired, so it is not in the count.
+/// Adds a key to the counts, or subtracts it if `by` is negative.
+void LiveCount::add(const KeyStats& stats, Amount by) {
+  if (!stats.written) {
+    return;
   }
-  live_ += by.keys;
-  live_bytes_ += by.bytes;
-  expiring_ += by.keys;
-  expiry_sum_ += tick * static_cast<uint64_t>(by.keys);
+  counts_.written += by.keys;
+  counts_.crowded += stats.needs_pruning ? by.keys : 0;
+  counts_.by_siblings[histogram_bucket(stats.siblings)] += by.keys;
+  counts_.by_clock[histogram_bucket(stats.clock)] += by.keys;
+  const uint64_t tick = tick_of(stats.expiry_time_ms);
+  if (!stats.live || (stats.expiry_time_ms != 0 && tick <= counts_.passed_tick)) {
+    return;  // A key that has already expired is not in the other counts.
+  }
+  counts_.live += by.keys;
+  counts_.live_bytes += by.bytes;
+  if (stats.expiry_time_ms == 0) {
+    return;
+  }
+  counts_.expiring += by.keys;
+  expiry_sum_ += tick * by.keys;
   auto found = expiries_.try_emplace(tick).first;
   found->second.keys += by.keys;
   found->second.bytes += by.bytes;
@@ -133,27 +126,27 @@ void LiveCount::add_expiring(uint64_t expiry_time_ms, Amount by) {
 
 uint64_t LiveCount::live(uint64_t now_ms) {
   expire(now_ms);
-  return static_cast<uint64_t>(std::max<int64_t>(live_, 0));
+  return not_negative(counts_.live);
 }
 
 uint64_t LiveCount::live_bytes(uint64_t now_ms) {
   expire(now_ms);
-  return static_cast<uint64_t>(std::max<int64_t>(live_bytes_, 0));
+  return not_negative(counts_.live_bytes);
 }
 
 uint64_t LiveCount::dead(uint64_t now_ms) {
   expire(now_ms);
-  return static_cast<uint64_t>(std::max<int64_t>(written_ - std::max<int64_t>(live_, 0), 0));
+  return not_negative(counts_.written - not_negative(counts_.live));
 }
 
 uint64_t LiveCount::expiring(uint64_t now_ms) {
   expire(now_ms);
-  return static_cast<uint64_t>(std::max<int64_t>(expiring_, 0));
+  return not_negative(counts_.expiring);
 }
 
 uint64_t LiveCount::time_left_ms(uint64_t now_ms) {
   expire(now_ms);
-  return (expiry_sum_ - (passed_tick_ + 1) * static_cast<uint64_t>(expiring_)) * kTickMs;
+  return (expiry_sum_ - (counts_.passed_tick + 1) * counts_.expiring) * kTickMs;
 }
 
 uint64_t LiveCount::expired(uint64_t now_ms) {
@@ -163,56 +156,39 @@ uint64_t LiveCount::expired(uint64_t now_ms) {
 
 void LiveCount::reset() {
   entropy::SavedKeyCounts none{};
-  none.passed_tick = passed_tick_;
+  none.passed_tick = counts_.passed_tick;
   restore(none);
 }
 
 entropy::SavedKeyCounts LiveCount::saved_counts() const {
-  entropy::SavedKeyCounts counts;
-  counts.by_siblings = by_siblings_;
-  counts.by_clock = by_clock_;
-  counts.live = static_cast<uint64_t>(live_);
-  counts.live_bytes = static_cast<uint64_t>(live_bytes_);
-  counts.written = static_cast<uint64_t>(written_);
-  counts.crowded = static_cast<uint64_t>(crowded_);
-  counts.expiring = static_cast<uint64_t>(expiring_);
-  counts.passed_tick = passed_tick_;
+  entropy::SavedKeyCounts counts = counts_;
   for (const auto& [tick, amount] : expiries_) {
-    counts.dying.push_back(
-        {tick, static_cast<uint64_t>(amount.keys), static_cast<uint64_t>(amount.bytes)});
+    counts.dying.push_back({tick, amount.keys, amount.bytes});
   }
   return counts;
 }
 
-void LiveCount::restore(const entropy::SavedKeyCounts& counts) {
-  by_siblings_ = counts.by_siblings;
-  by_clock_ = counts.by_clock;
-  live_ = static_cast<int64_t>(counts.live);
-  live_bytes_ = static_cast<int64_t>(counts.live_bytes);
-  written_ = static_cast<int64_t>(counts.written);
-  crowded_ = static_cast<int64_t>(counts.crowded);
-  expiring_ = static_cast<int64_t>(counts.expiring);
-  passed_tick_ = counts.passed_tick;
+void LiveCount::restore(entropy::SavedKeyCounts counts) {
   expiries_.clear();
   expiry_sum_ = 0;
-  for (const auto& [tick, keys, bytes] : counts.dying) {
-    expiries_.emplace_hint(expiries_.end(), tick,
-                           Amount{static_cast<int64_t>(keys), static_cast<int64_t>(bytes)});
+  for (const auto& [tick, keys, bytes] : std::exchange(counts.dying, {})) {
+    expiries_.emplace_hint(expiries_.end(), tick, Amount{keys, bytes});
     expiry_sum_ += tick * keys;
   }
+  counts_ = std::move(counts);
 }
 
 void LiveCount::expire(uint64_t now_ms) {
   // If the clock jumps back, keys stay counted as expired, so that none is subtracted twice.
-  passed_tick_ = std::max(passed_tick_, now_ms / kTickMs);
-  while (!expiries_.empty() && expiries_.begin()->first <= passed_tick_) {
+  counts_.passed_tick = std::max(counts_.passed_tick, now_ms / kTickMs);
+  while (!expiries_.empty() && expiries_.begin()->first <= counts_.passed_tick) {
     const uint64_t tick = expiries_.begin()->first;
     const auto [keys, bytes] = expiries_.begin()->second;
-    live_bytes_ -= bytes;
-    live_ -= keys;
-    expiring_ -= keys;
-    expired_ += static_cast<uint64_t>(std::max<int64_t>(keys, 0));
-    expiry_sum_ -= tick * static_cast<uint64_t>(keys);
+    counts_.live_bytes -= bytes;
+    counts_.live -= keys;
+    counts_.expiring -= keys;
+    expired_ += not_negative(keys);
+    expiry_sum_ -= tick * keys;
     expiries_.erase(expiries_.begin());
   }
 }

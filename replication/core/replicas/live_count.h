@@ -78,39 +78,37 @@ class LiveCount {
   uint64_t time_left_ms(uint64_t now_ms);
   /// Returns the cumulative number of keys that have expired.
   uint64_t expired(uint64_t now_ms);
-  const SiblingHistogram& by_siblings() const { return by_siblings_; }
+  const SiblingHistogram& by_siblings() const { return counts_.by_siblings; }
   /// Returns the number of tombstones and expired keys that are still stored.
   uint64_t dead(uint64_t now_ms);
   /// Returns the number of keys whose causal contexts should be pruned.
-  uint64_t crowded() const { return static_cast<uint64_t>(std::max<int64_t>(crowded_, 0)); }
+  uint64_t crowded() const { return not_negative(counts_.crowded); }
   /// Returns a histogram of keys, including tombstones, by the size of their causal context. The
   /// first bucket is always 0.
-  const SiblingHistogram& by_clock() const { return by_clock_; }
+  const SiblingHistogram& by_clock() const { return counts_.by_clock; }
   void reset();
   /// These functions export and restore the counters across a clean restart.
   entropy::SavedKeyCounts saved_counts() const;
-  void restore(const entropy::SavedKeyCounts& counts);
+  void restore(entropy::SavedKeyCounts counts);
 
  private:
   struct Amount {
-    int64_t keys = 0;
-    int64_t bytes = 0;
+    uint64_t keys = 0;
+    uint64_t bytes = 0;
   };
 
-  void add_expiring(uint64_t expiry_time_ms, Amount by);
+  void add(const KeyStats& stats, Amount by);
   void expire(uint64_t now_ms);
+  static uint64_t not_negative(uint64_t count) {
+    return static_cast<int64_t>(count) < 0 ? 0 : count;
+  }
   static uint64_t tick_of(uint64_t ms) { return ms / kTickMs + 1; }
 
-  SiblingHistogram by_siblings_{};
-  SiblingHistogram by_clock_{};
-  int64_t live_ = 0;
-  int64_t live_bytes_ = 0;
-  int64_t written_ = 0;
-  int64_t crowded_ = 0;
-  int64_t expiring_ = 0;
+  /// Its `dying` is unused. A counter can fall below 0, and wrap around, if a write was miscounted.
+  /// Keys that expire up to its `passed_tick` have already been subtracted.
+  entropy::SavedKeyCounts counts_;
   uint64_t expired_ = 0;
   uint64_t expiry_sum_ = 0;  // The sum of the expiry ticks of all keys in `expiries_`, modulo 2^64.
-  uint64_t passed_tick_ = 0;  // Keys that expire up to this tick have already been subtracted.
   std::map<uint64_t, Amount> expiries_;  // What expires in each future tick.
 };
 
