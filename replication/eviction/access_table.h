@@ -6,11 +6,25 @@
 #include <vector>
 
 #include "replication/eviction/memory_status.h"
-#include "replication/eviction/random_sequence.h"
 #include "replication/keyspace/cache_settings.h"
 #include "replication/ports/key_usage.h"
+#include "replication/ring/mix.h"
 
 namespace kindred::eviction {
+
+/// Expands a seed into well-mixed numbers, because ShardPorts::random() is too slow to call for
+/// every access.
+class RandomSequence {
+ public:
+  explicit RandomSequence(uint64_t seed) : position_(seed) {}
+
+  uint64_t next() { return ring_detail::mix(++position_); }
+  /// `bound` must not be 0.
+  uint64_t below(uint64_t bound) { return next() % bound; }
+
+ private:
+  uint64_t position_;
+};
 
 /// Remembers when and how often keys were accessed. It is a set-associative table of key hashes,
 /// in which a new key replaces the coldest key of a full set. Times are on the cluster clock.

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 #include <deque>
-#include <span>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -10,7 +10,7 @@
 #include "replication/colocation/key_layout.h"
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
-#include "replication/eviction/random_sequence.h"
+#include "replication/eviction/access_table.h"
 
 namespace kindred::eviction {
 
@@ -78,6 +78,45 @@ class Candidates {
   std::vector<uint16_t> unscanned_;  // The pass's remaining partitions. The last is being read.
   core::PartitionScanner scanner_;
   int64_t keys_wanted_ = 0;  // How many keys the scan should still find. It may overshoot.
+};
+
+/// Applies the eviction policy. It ranks a sample of the candidates, and queues the coldest ones by
+/// partition, so that consecutive evictions share a log entry.
+class VictimQueue {
+ public:
+  /// The arguments must outlive the queue.
+  VictimQueue(core::ShardCore& core, const AccessTable& accesses, Candidates& candidates)
+      : core_(core), accesses_(accesses), candidates_(candidates), random_(core.ports.random()) {}
+
+  /// Chooses new victims if the queue is empty or old. Returns false if it finds none.
+  bool refill(Now now);
+  /// Returns the highest rank among the victims that were last chosen, or kNoRank if none is left.
+  Rank rank() const { return queue_.empty() ? kNoRank : rank_; }
+  /// Removes the next victim from the candidates and returns it. Keys that have been used since
+  /// they were chosen are skipped. Returns nullopt if the queue is empty.
+  std::optional<Candidate> pop(Now now);
+
+ private:
+  struct Victim {
+    Rank rank = 0;
+    uint64_t key_hash = 0;
+    uint16_t partition = 0;
+  };
+
+  void sample(size_t count, Now now);
+  Rank rank_of(const Candidate& candidate, uint64_t now_ms) const;
+  bool is_available(const Candidate& candidate) const;
+
+  core::ShardCore& core_;
+  const AccessTable& accesses_;
+  Candidates& candidates_;
+  RandomSequence random_;
+  std::vector<Victim> queue_;  // The next victim is last.
+  Rank rank_ = kNoRank;
+  uint64_t salt_ = 0;  // Determines the random ranks and the order of partitions.
+  uint64_t stale_at_us_ = 0;
+  size_t stale_at_size_ = 0;  // Victims are also chosen again if the index outgrows this size.
+  uint64_t retry_at_us_ = 0;
 };
 
 }  // namespace kindred::eviction

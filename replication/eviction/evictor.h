@@ -1,12 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
-#include <span>
+#include <unordered_map>
+#include <utility>
+#include <vector>
 
-#include "replication/eviction/access_reporter.h"
-#include "replication/eviction/evictions.h"
-#include "replication/eviction/victim_queue.h"
+#include "replication/coordinator/coordinator.h"
+#include "replication/eviction/candidates.h"
 
 namespace kindred::eviction {
 
@@ -25,10 +27,12 @@ class Evictor final : private core::KeyObserver {
 
   /// Call this after the ShardConfig or the cluster configuration has changed.
   void reconfigure();
-  /// Records that a client of this node has used a key in one of the shard's partitions.
+  /// Records that a client of this node has used a key in one of the shard's partitions. The other
+  /// replicas are told in batches. Those are not acknowledged, because a lost one only makes the
+  /// choice of victims less accurate.
   void note_use(uint16_t partition, const KeyUse& use, Now now);
   /// Sends the recorded uses at once, so that they arrive before a request that asks about them.
-  void flush_uses() { reporter_.flush(); }
+  void flush_uses();
   void on_report(const AccessReport& report, Now now);
 
   /// Starts evictions if the node is over its limit, and returns this shard's status. `others` is
@@ -39,7 +43,7 @@ class Evictor final : private core::KeyObserver {
   uint64_t excess_of(uint64_t node_bytes) const {
     return node_bytes - std::min(node_bytes, core_.config.cache.maxmemory);
   }
-  bool needs_polls() const { return accesses_.has_value() || !evictions_.is_idle(); }
+  bool needs_polls() const { return accesses_.has_value() || !evictions_.empty(); }
 
  private:
   /// Everything besides writes that determines which keys are candidates.
@@ -52,20 +56,43 @@ class Evictor final : private core::KeyObserver {
     membership::KeyMigration migration;
     friend bool operator==(const Rules&, const Rules&) = default;
   };
+  /// An eviction that this shard has requested. It lasts until it is answered and the local replica
+  /// of its key has changed. If that replica does not change, it is probably outdated, and is
+  /// repaired.
+  struct Eviction {
+    enum class Phase : uint8_t { kEvicting, kAnswered, kRepairing, kRepaired, kLoading };
+    Candidate victim;
+    Phase phase = Phase::kEvicting;
+  };
 
   void on_key_changed(const KeyRef& key, const core::KeyStats& before, const core::KeyStats& after,
                       uint64_t now_ms) override;
   KeyUsage usage_of(const KeyRef& key, uint64_t written_ms, uint64_t now_ms) const override;
-  void note_candidate(const KeyRef& key, const core::KeyStats& stats, uint64_t now_ms);
+  void note_state(const KeyRef& key, const core::KeyStats& stats, uint64_t now_ms);
   bool evict(uint64_t excess_bytes, const MemoryStatus& others, Now now);
+  bool is_full() const;
+  void start(Candidate victim, Now now);
+  void submit(ClientToken token, Operation operation, Now now);
+  void on_reply(ClientToken token, const Outcome& outcome);
+  void advance(ClientToken token, Eviction& eviction, Now now);
 
   core::ShardCore& core_;
-  AccessReporter reporter_;
-  Evictions evictions_;
+  coordinator::Coordinator& coordinator_;
   Rules rules_;
   std::optional<AccessTable> accesses_;   // Set while accesses are tracked.
   std::optional<Candidates> candidates_;  // This and `victims_` are set while keys may be evicted.
   std::optional<VictimQueue> victims_;
+
+  std::vector<std::pair<uint16_t, KeyUse>> unreported_;  // The uses, with their partitions.
+  uint64_t report_at_us_ = 0;
+
+  std::unordered_map<ClientToken, Eviction> evictions_;
+  std::unordered_map<uint64_t, ClientToken> unchanged_;  // Keyed by the victim's hash.
+  /// The monotonic times at which answered requests continue, earliest first.
+  std::deque<std::pair<uint64_t, ClientToken>> due_;
+  ClientToken last_token_ = 0;
+  uint64_t freeing_bytes_ = 0;  // The size of the victims that the local replicas still hold.
+  uint64_t polled_us_ = 0;
 };
 
 }  // namespace kindred::eviction
