@@ -200,7 +200,7 @@ uint64_t Pair::repair() {
 void Pair::list_all() {
   for (uint32_t partition = 0; partition < kPartitions; ++partition) {
     const SlotRange slots = slot_range(partition, kPartitions);
-    KeyDigestsFetch page;
+    FetchRange page;
     page.id = 1;
     page.epoch = 1;
     page.partition = static_cast<uint16_t>(partition);
@@ -208,9 +208,12 @@ void Pair::list_all() {
     page.last_slot = slots.last;
     page.last_hash = ~uint64_t{0};
     page.entries_max = 1024;
+    page.bytes_max = 256U << 10;
+    page.values_wanted = false;
+    page.digests_only = true;
     std::string after;
     bool is_done = false;
-    listed_ = [&](const KeyDigestsReply& reply) {
+    listed_ = [&](const FetchRangeReply& reply) {
       is_done = reply.done;
       if (!reply.entries.empty()) {
         const KeyRef& last = reply.entries.back().key;
@@ -250,7 +253,7 @@ void Pair::pass(NodeId from, NodeId to, const Message& message) {
     peer::MessageReader reader(kPartitions);
     reader.start(read);
     while (const Message* received = reader.next()) {
-      const auto* listing = std::get_if<KeyDigestsReply>(received);
+      const auto* listing = std::get_if<FetchRangeReply>(received);
       if (listing != nullptr && listed_) {
         listed_(*listing);
       } else {
@@ -263,8 +266,8 @@ void Pair::pass(NodeId from, NodeId to, const Message& message) {
 void Pair::count(const Message& message, uint64_t bytes) {
   const bool compares = std::holds_alternative<TreeFetch>(message) ||
                         std::holds_alternative<TreeReply>(message) ||
-                        std::holds_alternative<KeyDigestsFetch>(message) ||
-                        std::holds_alternative<KeyDigestsReply>(message);
+                        std::holds_alternative<FetchRange>(message) ||
+                        std::holds_alternative<FetchRangeReply>(message);
   (compares ? traffic_.comparing_bytes : traffic_.state_bytes) += bytes;
   ++traffic_.messages;
 }

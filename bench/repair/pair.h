@@ -111,7 +111,7 @@ class Pair {
   uint64_t written_ms_ = 1'600'000'000'000;
   Traffic traffic_;
   std::map<RepairToken, RepairReport> reports_;
-  std::function<void(const KeyDigestsReply&)> listed_;  // Set while list_all() runs.
+  std::function<void(const FetchRangeReply&)> listed_;  // Set while list_all() runs.
   std::array<Side, 2> sides_;
 };
 

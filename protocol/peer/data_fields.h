@@ -10,29 +10,14 @@
 namespace kindred::peer {
 
 /// The kind of each alternative of Message, in the order of the variant.
-inline constexpr MessageKind kMessageKinds[] = {MessageKind::kReplicate,
-                                                MessageKind::kReplicateAck,
-                                                MessageKind::kFetch,
-                                                MessageKind::kFetchReply,
-                                                MessageKind::kForward,
-                                                MessageKind::kForwardReply,
-                                                MessageKind::kFetchRange,
-                                                MessageKind::kFetchRangeReply,
-                                                MessageKind::kTreeFetch,
-                                                MessageKind::kTreeReply,
-                                                MessageKind::kKeyDigestsFetch,
-                                                MessageKind::kKeyDigestsReply,
-                                                MessageKind::kRoundCall,
-                                                MessageKind::kRoundReply,
-                                                MessageKind::kLeader,
-                                                MessageKind::kAwait,
-                                                MessageKind::kWake,
-                                                MessageKind::kDifferenceFetch,
-                                                MessageKind::kDifferenceReply,
-                                                MessageKind::kRelayReceipt,
-                                                MessageKind::kAccessReport,
-                                                MessageKind::kScrubRequest,
-                                                MessageKind::kScrubReply};
+inline constexpr MessageKind kMessageKinds[] = {
+    MessageKind::kReplicate,       MessageKind::kReplicateAck,    MessageKind::kFetch,
+    MessageKind::kFetchReply,      MessageKind::kForward,         MessageKind::kForwardReply,
+    MessageKind::kFetchRange,      MessageKind::kFetchRangeReply, MessageKind::kTreeFetch,
+    MessageKind::kTreeReply,       MessageKind::kRoundCall,       MessageKind::kRoundReply,
+    MessageKind::kLeader,          MessageKind::kAwait,           MessageKind::kWake,
+    MessageKind::kDifferenceFetch, MessageKind::kDifferenceReply, MessageKind::kRelayReceipt,
+    MessageKind::kAccessReport,    MessageKind::kScrubRequest,    MessageKind::kScrubReply};
 static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
 
 }  // namespace kindred::peer
@@ -187,7 +172,7 @@ void fields(auto& io, Of<FetchRange> auto& message) {
   partition_field(io, message.partition);
   io(message.from_slot, message.from_hash, message.last_slot, message.last_hash);
   io(message.entries_max, message.bytes_max);
-  io.flags(message.values_wanted, message.is_local);
+  io.flags(message.values_wanted, message.is_local, message.digests_only);
   io.rest(message.after_key);
   io.check(message.from_slot < kSlotCount && message.last_slot < kSlotCount);
 }
@@ -196,10 +181,11 @@ void fields(auto& io, Of<FetchRangeReply> auto& message) {
   io(message.id, message.rounds);
   io.choice(message.status, FetchStatus::kNoHint);
   partition_field(io, message.partition);
-  io.flags(message.done);
+  io.flags(message.done, message.digests_only);
   io(message.log);
-  span_field(io, message.entries, peer::kRangeEntriesMax,
-             [&io](auto& entry) { io(entry.key, entry.record); });
+  span_field(io, message.entries, peer::kRangeEntriesMax, [&](auto& entry) {
+    message.digests_only ? io(entry.key, entry.full_digest) : io(entry.key, entry.record);
+  });
 }
 
 void fields(auto& io, Of<TreeFetch> auto& message) {
@@ -232,24 +218,6 @@ void fields(auto& io, Of<TreeReply> auto& message) {
   io.varint(message.keys);
   span_field(io, message.hashes, peer::kTreeNodesMax, [&io](auto& hash) { io(hash); });
   io.check(message.leaf_level <= entropy::MerkleTree::kLevelMax);
-}
-
-void fields(auto& io, Of<KeyDigestsFetch> auto& message) {
-  io(message.id);
-  io.varint(message.epoch);
-  partition_field(io, message.partition);
-  io(message.flush_stamp, message.from_slot, message.from_hash);
-  io(message.last_slot, message.last_hash, message.entries_max);
-  io.rest(message.after_key);
-  io.check(message.from_slot < kSlotCount && message.last_slot < kSlotCount);
-}
-
-void fields(auto& io, Of<KeyDigestsReply> auto& message) {
-  io(message.id);
-  io.choice(message.status, FetchStatus::kNoHint);
-  io.flags(message.done);
-  span_field(io, message.entries, peer::kKeyDigestsMax,
-             [&io](auto& entry) { io(entry.key, entry.digest); });
 }
 
 void fields(auto& io, Of<RoundCall> auto& message) {

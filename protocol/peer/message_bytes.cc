@@ -75,9 +75,6 @@ bool can_be_sent(const Message& message) {
   if (const auto* reply = std::get_if<TreeReply>(&message)) {
     return reply->hashes.size() <= kTreeNodesMax;
   }
-  if (const auto* reply = std::get_if<KeyDigestsReply>(&message)) {
-    return reply->entries.size() <= kKeyDigestsMax;
-  }
   if (const auto* call = std::get_if<RoundCall>(&message)) {
     return call->items.size() <= kReapItemsMax && call->in_use.size() <= kRoundActorsMax;
   }

@@ -20,8 +20,6 @@ enum class MessageKind : uint8_t {
   kFetchRangeReply = 8,
   kTreeFetch = 16,
   kTreeReply = 17,
-  kKeyDigestsFetch = 18,
-  kKeyDigestsReply = 19,
   kRoundCall = 20,
   kRoundReply = 21,
   kLeader = 22,
@@ -41,7 +39,6 @@ inline constexpr size_t kMessageHeaderBytes = 5;
 /// exceed them cannot be sent.
 inline constexpr size_t kRangeEntriesMax = size_t{1} << 20;
 inline constexpr size_t kTreeNodesMax = 4096;
-inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
 inline constexpr size_t kRelayTargetsMax = 256;

@@ -16,8 +16,8 @@ namespace kindred::peer {
 /// cannot have two lists of the same type.
 using MessageStorage =
     std::tuple<Operation, Outcome, LeaderMessageBody, RelayRoute, std::vector<RangeEntry>,
-               std::vector<StateDigest>, std::vector<ReapItem>, std::vector<uint32_t>,
-               std::vector<uint64_t>, std::vector<KeyUse>>;
+               std::vector<ReapItem>, std::vector<uint32_t>, std::vector<uint64_t>,
+               std::vector<KeyUse>>;
 
 /// Tells which shard must handle a message.
 struct Destination {

@@ -9,7 +9,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, core::LocalKeyState* he
     return core_.store.load(op.key.ref(), held);
   }
   core::HintsOfKey hints;
-  const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
+  const LoadStatus status = core_.hint_store.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {
     return status;
   }
@@ -21,7 +21,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, core::LocalKeyState* he
 void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
   const uint64_t id = op.id;
   if (op.fallback_for != 0) {
-    return loads_.wait_for_hints(
+    return core_.hint_store.read(
         op.key.ref(),
         [this, id, then = std::move(then)](LoadStatus status, core::HintsOfKey& hints, Now later) {
           if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {

@@ -12,19 +12,18 @@ namespace kindred::core {
 /// Identifies the component of a shard that issued an id, so that replies can be dispatched to it.
 enum class IdKind : uint8_t {
   kReap = 0,  // Tombstone cleanup. Its counter starts at 1, so that no id is 0.
+  kRoundLookup,
   kCoordinated,
   kReplica,
-  kBootstrap,
   kScan,
-  kSweep,
+  // The next four are the requests of a sync::Transfer, and must stay adjacent.
+  kBootstrap,
   kOwnershipHandoff,
-  kTreeAnswer,
-  kRoundVote,
-  kScanner,  // The reads of every PartitionScanner.
-  kExchange,
+  kHandoff,  // The delivery of hints.
   kExchangedKey,
+  kScanner,    // The reads of every PartitionScanner.
+  kStoreWait,  // The writes of every user of StoreWaits.
   kHintRead,
-  kHandoff,
   kLoad,
   kLog,
   kLogApply,

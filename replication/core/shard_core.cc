@@ -31,8 +31,6 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       large_work(topology, large),
       replicas(config, topology, ports, key_changes),
       round_marks({config, topology, storage, ports, metrics, replicas, now_ms}),
-      hint_reader(ports, hints, first_id(config.shard_index, IdKind::kHintRead)),
-      hint_store({config, topology, storage, ports, metrics, hints, hint_reader}),
       store({config, topology, storage, ports, large, metrics, replicas, round_marks, key_changes,
              awaited, expiries, field_expiries, hints, logs}) {}
 

@@ -18,6 +18,7 @@
 #include "replication/core/store/key_updates.h"
 #include "replication/core/store/page_work.h"
 #include "replication/core/store/partition_scanner.h"
+#include "replication/core/store/store_waits.h"
 #include "replication/core/topology.h"
 #include "replication/core/unresponsive_peers.h"
 #include "replication/core/waiting/woken_retries.h"
@@ -87,14 +88,14 @@ struct ShardCore {
   LocalReplicas replicas;
   RoundMarks round_marks;
   HintTracker hints;
-  HintReader hint_reader;
-  HintStore hint_store;
+  HintStore hint_store{*this};
   MissedWrites missed_writes;  // SiteRepair takes these over at the next tick.
   /// The partitions that a repair has changed, with its source. SiteRepair takes these over too.
   std::set<std::pair<uint16_t, NodeId>> repaired_from;
   KeyStore store;
   PageWork page_work{config, ports, large, store};
   ScannerReads scanner_reads;
+  StoreWaits stores{config.shard_index};
   KeyLoads loads{*this};
   KeyUpdates updates{*this, loads};
 };

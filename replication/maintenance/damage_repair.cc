@@ -186,7 +186,7 @@ void DamageRepair::conclude_record(bool has_good_copy, Now now) {
   if (!has_good_copy && (attempt_->is_damaged_elsewhere || !attempt_->has_complete_peer)) {
     return mark_lost(now);
   }
-  sweep_.recount_keys(key().partition);
+  core_.replicas.recount(key().partition);
   finish(core_.store.discard(key()) ? Result::kRepaired : Result::kTryAgain, now);
 }
 
@@ -299,7 +299,7 @@ void DamageRepair::mark_lost(Now now) {
     return finish(Result::kTryAgain, now);
   }
   core_.replicas.retire_actor(lost.partition);
-  sweep_.recount_keys(lost.partition);
+  core_.replicas.recount(lost.partition);
   State state;
   state.siblings.push_back(lost_version(stamp));
   state.context.raise(state.siblings.front().dot.actor, stamp);

@@ -7,7 +7,6 @@
 
 #include "replication/atomic/leadership.h"
 #include "replication/core/shard_core.h"
-#include "replication/maintenance/sweep.h"
 #include "replication/replica/catch_ups.h"
 
 namespace kindred::maintenance {
@@ -16,9 +15,8 @@ namespace kindred::maintenance {
 /// See docs/design/storage.md.
 class DamageRepair {
  public:
-  DamageRepair(core::ShardCore& core, replica::CatchUps& catch_ups, atomic::Leadership& leadership,
-               Sweep& sweep)
-      : core_(core), catch_ups_(catch_ups), leadership_(leadership), sweep_(sweep) {}
+  DamageRepair(core::ShardCore& core, replica::CatchUps& catch_ups, atomic::Leadership& leadership)
+      : core_(core), catch_ups_(catch_ups), leadership_(leadership) {}
 
   /// Call on every tick while storage accepts writes.
   void tick(Now now);
@@ -79,7 +77,6 @@ class DamageRepair {
   core::ShardCore& core_;
   replica::CatchUps& catch_ups_;
   atomic::Leadership& leadership_;
-  Sweep& sweep_;
   std::optional<Attempt> attempt_;
   uint32_t attempts_ = 0;  // How many attempts on the key have failed before `attempt_`.
 };

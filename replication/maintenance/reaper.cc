@@ -33,24 +33,10 @@ constexpr uint64_t kUsPerScannedRecord = 10'000;
 
 }  // namespace
 
-uint64_t Reaper::next_id() {
-  return core::counted_id(core_.config.shard_index, core::IdKind::kReap, ++counter_);
-}
-
 bool Reaper::has_active_round() const {
   return is_cycle_ && std::ranges::any_of(rounds_, [](const ActiveRound& batch) {
            return batch.phase != Phase::kIdle;
          });
-}
-
-Reaper::ActiveRound* Reaper::find_round(uint64_t request) {
-  const auto found = std::ranges::find(rounds_, request, &ActiveRound::request);
-  return request != 0 && found != rounds_.end() ? &*found : nullptr;
-}
-
-bool Reaper::active() const {
-  return has_active_round() || !due_.empty() || voter_.active() || lookup_.active() ||
-         eraser_.active();
 }
 
 void Reaper::start_cycle(Now now) {
@@ -129,8 +115,6 @@ void Reaper::tick(Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  eraser_.tick(now);
-  lookup_.tick(now);
   if (is_cache() && now.mono_us >= cycle_began_us_ + kCacheCycleUs) {
     queue_due_partitions(now);
   }
@@ -144,11 +128,19 @@ void Reaper::advance(ActiveRound& batch, Now now) {
   if (batch.phase == Phase::kScanning && !batch.scanner.is_reading()) {
     read_page(batch, now);
   }
-  if (batch.phase == Phase::kAnnouncing) {
-    resend_commit(batch, now);
-  } else if (batch.phase != Phase::kIdle && now.mono_us > batch.deadline_us) {
-    give_up(batch, batch.waiting.empty() ? core_.self : batch.waiting.front());
+  if (batch.phase != Phase::kIdle && now.mono_us > batch.deadline_us) {
+    stop_waiting(batch, batch.waiting.empty() ? core_.self : batch.waiting.front(), now);
+  } else if (batch.phase == Phase::kAnnouncing && now.mono_us >= batch.resend_at_us) {
+    // A replica that misses the commit keeps the tombstones and may spread them again.
+    send_calls(batch, now);
   }
+}
+
+/// Ends a round for which a node has not replied. That is safe even after the commit. The node's
+/// vote showed that it has the deletions, and it learns of the commit from the next message about
+/// the partition.
+void Reaper::stop_waiting(ActiveRound& batch, NodeId node, Now now) {
+  batch.phase == Phase::kAnnouncing ? finish_round(batch, now) : give_up(batch, node);
 }
 
 void Reaper::resume(Now now) {
@@ -328,22 +320,10 @@ void Reaper::prepare(ActiveRound& batch, Now now) {
 /// Starts a phase by sending its request to all `nodes`, which may include this node.
 void Reaper::call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now) {
   batch.phase = phase;
-  batch.request = next_id();
+  batch.request = core::counted_id(core_.config.shard_index, core::IdKind::kReap, ++counter_);
   batch.deadline_us = now.mono_us + kAnswerWithinUs + core_.topology.farthest_us();
   batch.waiting.assign(nodes.begin(), nodes.end());
   send_calls(batch, now);
-}
-
-/// Resends the commit until the deadline, because a replica that misses it keeps the tombstones and
-/// may spread them again. Giving up is safe. The replica's vote showed that it has the deletions,
-/// and it learns of the commit from the next message about the partition.
-void Reaper::resend_commit(ActiveRound& batch, Now now) {
-  if (now.mono_us > batch.deadline_us) {
-    return finish_round(batch, now);
-  }
-  if (now.mono_us >= batch.resend_at_us) {
-    send_calls(batch, now);
-  }
 }
 
 /// Sends the current phase's request to the nodes that have not replied.
@@ -370,44 +350,20 @@ void Reaper::send_calls(ActiveRound& batch, Now now) {
   if (message.part == RoundStep::kCommit) {
     message.in_use = batch.in_use;
   }
-  const std::vector<NodeId> asked = batch.waiting;
-  for (const NodeId node : asked) {
-    if (node == core_.self) {
-      voter_.on_call(node, message, now);
-    } else {
+  for (const NodeId node : batch.waiting) {
+    if (node != core_.self) {
       core_.ports.send(node, message);
     }
   }
-  process_local_replies(now);
-}
-
-/// Processes the local voter's replies to this node's requests.
-void Reaper::process_local_replies(Now now) {
-  for (RoundVoter::OwnReply& own : voter_.take_own_replies()) {
-    own.reply.agreed = own.agreed;
-    on_reply(core_.self, own.reply, now);
+  // The local voter comes last, because its reply may arrive at once and end the round.
+  if (std::ranges::count(batch.waiting, core_.self) != 0) {
+    voter_.on_call(core_.self, message, now);
   }
-}
-
-void Reaper::on_call(NodeId from, const RoundCall& message, Now now) {
-  voter_.on_call(from, message, now);
-}
-
-void Reaper::on_stored(uint64_t id, bool ok, Now now) {
-  if (core::TableId::kind_of(id) == core::IdKind::kReap) {
-    eraser_.on_stored(id, ok);
-    return;
-  }
-  voter_.on_stored(id, ok, now);
-  process_local_replies(now);
 }
 
 void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
-  if (lookup_.on_reply(reply, now)) {
-    return;
-  }
-  ActiveRound* found = find_round(reply.id);
-  if (found == nullptr || std::erase(found->waiting, from) == 0) {
+  const auto found = std::ranges::find(rounds_, reply.id, &ActiveRound::request);
+  if (found == rounds_.end() || std::erase(found->waiting, from) == 0) {
     return;
   }
   ActiveRound& batch = *found;
@@ -523,11 +479,7 @@ void Reaper::config_changed() {
 void Reaper::on_peer_down(NodeId peer, Now now) {
   for (ActiveRound& batch : rounds_) {
     if (std::ranges::find(batch.waiting, peer) != batch.waiting.end()) {
-      if (batch.phase == Phase::kAnnouncing) {
-        finish_round(batch, now);  // The removal is already committed.
-      } else {
-        give_up(batch, peer);
-      }
+      stop_waiting(batch, peer, now);
     }
   }
   resume(now);

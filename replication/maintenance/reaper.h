@@ -10,9 +10,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
-#include "replication/maintenance/round_lookup.h"
 #include "replication/maintenance/round_voter.h"
-#include "replication/maintenance/stale_replica_eraser.h"
 
 namespace kindred::maintenance {
 
@@ -29,7 +27,8 @@ class Reaper {
  public:
   explicit Reaper(core::ShardCore& core)
       : core_(core),
-        voter_(core, [this](Now now) { process_local_replies(now); }),
+        voter_(core,
+               [this](const RoundReply& reply, Now now) { on_reply(core_.self, reply, now); }),
         counter_(core.config.id_seed) {}
 
   /// Queues a tombstone cleanup round for each partition that has something to remove and whose
@@ -37,15 +36,13 @@ class Reaper {
   void start_cycle(Now now);
   void tick(Now now);
   /// Returns whether tick() has work to do.
-  bool active() const;
-  RoundLookup& round_lookup() { return lookup_; }
+  bool active() const { return has_active_round() || !due_.empty() || voter_.active(); }
   void on_peer_down(NodeId peer, Now now);
   /// Cancels the pauses between scans, because the grace periods may have changed.
   void config_changed();
 
-  void on_call(NodeId from, const RoundCall& call, Now now);
+  void on_call(NodeId from, const RoundCall& call, Now now) { voter_.on_call(from, call, now); }
   void on_reply(NodeId from, const RoundReply& reply, Now now);
-  void on_stored(uint64_t id, bool ok, Now now);
 
  private:
   enum class Phase : uint8_t {
@@ -84,9 +81,7 @@ class Reaper {
     uint64_t deadline_us = 0;  // The deadline of the current phase.
   };
 
-  uint64_t next_id();
   bool has_active_round() const;
-  ActiveRound* find_round(uint64_t request);
   void queue_due_partitions(Now now);
   void advance(ActiveRound& batch, Now now);
   void resume(Now now);
@@ -105,16 +100,13 @@ class Reaper {
   void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
   void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);
   void send_calls(ActiveRound& batch, Now now);
-  void resend_commit(ActiveRound& batch, Now now);
   void phase_done(ActiveRound& batch, Now now);
+  void stop_waiting(ActiveRound& batch, NodeId node, Now now);
   void give_up(ActiveRound& batch, NodeId because_of);
   void finish_round(ActiveRound& batch, Now now);
-  void process_local_replies(Now now);
 
   core::ShardCore& core_;
   RoundVoter voter_;
-  RoundLookup lookup_{core_, [this] { return next_id(); }};
-  StaleReplicaEraser eraser_{core_, [this] { return next_id(); }};
   /// The request id counter. It starts at a different value after each restart, so that replies to
   /// an earlier process match no request.
   uint64_t counter_;

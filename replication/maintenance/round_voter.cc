@@ -1,6 +1,9 @@
 #include "replication/maintenance/round_voter.h"
 
 #include <algorithm>
+#include <functional>
+#include <iterator>
+#include <optional>
 
 #include "replication/base/assert.h"
 #include "replication/core/store/local_key_state.h"
@@ -9,8 +12,7 @@ namespace kindred::maintenance {
 
 namespace {
 
-// The limit on the requests in progress together with their keys that are being stored.
-constexpr size_t kVoterTasksMax = 16'384;
+constexpr size_t kVoterTasksMax = 2048;  // The limit on the requests in progress.
 // The maximum number of removed keys that a replica remembers, so that it does not store their
 // tombstones again when a delayed message contains them.
 constexpr size_t kReapedMax = 8192;
@@ -19,25 +21,21 @@ constexpr size_t kItemsAtOnce = 32;
 // In a cache, the coordinator limits the size of a round's values instead.
 constexpr size_t kCacheItemsAtOnce = 256;
 
+constexpr size_t kLookupsMax = 1024;
+constexpr uint64_t kLookupRetryUs = 200'000;
+/// A retry may send a message to every member, so a large cluster retries less often.
+constexpr uint64_t kLookupRetryPerMemberUs = 40'000;
+
 }  // namespace
 
-RoundVoter::RoundVoter(core::ShardCore& core, std::function<void(Now)> after_load)
-    : core_(core),
-      after_load_(std::move(after_load)),
-      table_(core.config.shard_index, core::IdKind::kRoundVote, core.config.id_seed) {}
-
-void RoundVoter::answer(NodeId to, const RoundReply& reply) {
-  if (to == core_.self) {
-    own_replies_.push_back({reply, std::string(reply.agreed)});
-    own_replies_.back().reply.agreed = {};
-  } else {
-    core_.ports.send(to, reply);
-  }
+void RoundVoter::answer(NodeId to, const RoundReply& reply, Now now) {
+  to == core_.self ? own_reply_(reply, now) : core_.ports.send(to, reply);
 }
 
-void RoundVoter::answer(NodeId to, MessageId id, RoundStatus status, uint16_t partition) {
+void RoundVoter::answer(NodeId to, const RoundCall& call, RoundStatus status, Now now) {
+  const uint16_t partition = call.partition;
   RoundReply reply;
-  reply.id = id;
+  reply.id = call.id;
   reply.status = status;
   if (core_.topology.has_cluster() && partition < core_.replicas.size()) {
     reply.rounds = core_.round_marks.rounds(partition);
@@ -47,12 +45,16 @@ void RoundVoter::answer(NodeId to, MessageId id, RoundStatus status, uint16_t pa
     reply.rounds.clean =
         std::max(reply.rounds.clean, core_.replicas.at(partition).mark.hint_round_min);
   }
-  answer(to, reply);
+  answer(to, reply, now);
 }
 
-void RoundVoter::end(Task& call, RoundStatus status) {
-  answer(call.from, call.request, status, call.partition);
-  table_.free(call);
+void RoundVoter::end(Task& task, RoundStatus status, Now now) {
+  answer(task.from, task.call, status, now);
+  free(task);
+}
+
+void RoundVoter::free(const Task& task) {
+  tasks_.remove_if([address = &task](const Task& one) { return &one == address; });
 }
 
 void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
@@ -61,8 +63,8 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
   const bool is_credible =
       core_.round_marks.is_credible(call.round) && core_.round_marks.is_credible(call.base);
   core_.metrics.future_rounds_ignored += is_credible ? 0 : 1;
-  if (!is_known || !is_credible || table_.size() >= kVoterTasksMax) {
-    return answer(from, call.id, RoundStatus::kNotNow, call.partition);
+  if (!is_known || !is_credible || tasks_.size() >= kVoterTasksMax) {
+    return answer(from, call, RoundStatus::kNotNow, now);
   }
   if (call.config_version > core_.topology.cluster_config_version()) {
     core_.ports.request_cluster_config(from);
@@ -75,13 +77,13 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
     case RoundStep::kCommit:
       return commit(from, call, now);
     case RoundStep::kAsk:
-      return report_round(from, call);
+      return report_round(from, call, now);
   }
 }
 
 /// Replies with the number of the partition's latest tombstone cleanup, which a new replica needs
 /// before it accepts data.
-void RoundVoter::report_round(NodeId from, const RoundCall& call) {
+void RoundVoter::report_round(NodeId from, const RoundCall& call, Now now) {
   const core::LocalReplica& replica = core_.replicas.at(call.partition);
   const bool knows =
       replica.state == core::ReplicaState::kBootstrapped && replica.missed_round == 0;
@@ -89,18 +91,25 @@ void RoundVoter::report_round(NodeId from, const RoundCall& call) {
   reply.id = call.id;
   reply.status = knows ? RoundStatus::kOk : RoundStatus::kNotNow;
   reply.rounds = core_.round_marks.rounds(call.partition);
-  answer(from, reply);
+  answer(from, reply, now);
 }
 
 /// Returns whether this node and the sender are both replicas under the same configuration, the
 /// partition is not moving, and the local replica is fully bootstrapped.
-bool RoundVoter::may_vote(NodeId from, uint16_t partition, Epoch epoch,
-                          uint64_t config_version) const {
+bool RoundVoter::may_vote(NodeId from, const RoundCall& call) const {
+  const uint16_t partition = call.partition;
   const core::LocalReplica& replica = core_.replicas.at(partition);
-  return config_version == core_.topology.cluster_config_version() &&
-         epoch == core_.topology.epoch(partition) && !core_.topology.is_moving(partition) &&
+  return call.config_version == core_.topology.cluster_config_version() &&
+         call.epoch == core_.topology.epoch(partition) && !core_.topology.is_moving(partition) &&
          core_.replicas.serves(partition) && !replica.catches_up && replica.missed_round == 0 &&
          is_owner_of(from, partition);
+}
+
+/// Repeats the checks of prepare() after the request has waited. The replica must have lost
+/// nothing.
+bool RoundVoter::may_still_vote(const Task& task) const {
+  return may_vote(task.from, task.call) &&
+         core_.replicas.at(task.call.partition).actor == task.actor;
 }
 
 bool RoundVoter::is_owner_of(NodeId node, uint16_t partition) const {
@@ -109,39 +118,33 @@ bool RoundVoter::is_owner_of(NodeId node, uint16_t partition) const {
 }
 
 RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
-  Task& task = table_.make();
+  Task& task = tasks_.emplace_back();
   task.from = from;
-  task.request = call.id;
-  task.part = call.part;
-  task.epoch = call.epoch;
-  task.config_version = call.config_version;
-  task.partition = call.partition;
-  task.round = call.round;
+  task.call = call;
+  task.call.in_use = {};
+  task.call.items = {};
   task.actor = core_.replicas.at(call.partition).actor;
   task.in_use.assign(call.in_use.begin(), call.in_use.end());
   std::ranges::transform(call.in_use, std::back_inserter(task.in_use), core::log_actor_of);
   std::ranges::sort(task.in_use);
-  task.items.resize(call.items.size());
   task.agreed.assign(call.items.size(), '\0');
-  for (size_t i = 0; i < call.items.size(); ++i) {
-    task.items[i].key.assign(call.items[i].key);
-    task.items[i].digest = call.items[i].digest;
-    task.items[i].is_drop = call.items[i].is_drop;
+  for (const ReapItem& item : call.items) {
+    task.items.push_back({KeyHolder(item.key), item.digest, item.is_drop});
   }
   return task;
 }
 
 void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   const core::RoundMark& mark = core_.replicas.at(call.partition).mark;
-  if (may_vote(from, call.partition, call.epoch, call.config_version)) {
+  if (may_vote(from, call)) {
     core_.round_marks.observe_commit(call.partition, call.base);
   }
   // Each tombstone cleanup round has a number that must identify a single list of keys, so never
   // vote for the same number twice.
   const bool is_new = call.round > std::max({mark.clean, mark.round, mark.hint_round_min});
-  if (!may_vote(from, call.partition, call.epoch, call.config_version) || call.base != mark.round ||
-      !is_new || now.mono_us < core_.replicas.at(call.partition).pulls_until_us) {
-    return answer(from, call.id, RoundStatus::kNotNow, call.partition);
+  if (!may_vote(from, call) || call.base != mark.round || !is_new ||
+      now.mono_us < core_.replicas.at(call.partition).pulls_until_us) {
+    return answer(from, call, RoundStatus::kNotNow, now);
   }
   take_items(make_task(from, call), now);
 }
@@ -156,12 +159,12 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
                         call.round >= replica.mark.hint_round_min &&
                         (!is_owner || core_.round_marks.rounds(call.partition).clean >= call.round);
   if (!is_ready) {
-    return answer(from, call.id, RoundStatus::kNotNow, call.partition);
+    return answer(from, call, RoundStatus::kNotNow, now);
   }
   const bool has_hints = !core_.hints.targets_in(call.partition).empty();
   const bool has_old_replica = !is_owner && replica.state != core::ReplicaState::kNone;
   if ((has_hints || has_old_replica)) {
-    return answer(from, call.id, RoundStatus::kHints, call.partition);
+    return answer(from, call, RoundStatus::kHints, now);
   }
   replica.mark.hint_round_min = call.round;
   save_mark(make_task(from, call), replica.mark, now);
@@ -170,11 +173,11 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
 void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
   core::LocalReplica& replica = core_.replicas.at(call.partition);
   if (!is_owner_of(from, call.partition)) {
-    return answer(from, call.id, RoundStatus::kNotNow, call.partition);
+    return answer(from, call, RoundStatus::kNotNow, now);
   }
   core_.round_marks.observe_commit(call.partition, call.round);
   if (replica.mark.round != call.round || replica.state != core::ReplicaState::kBootstrapped) {
-    return answer(from, call.id, RoundStatus::kNotNow, call.partition);
+    return answer(from, call, RoundStatus::kNotNow, now);
   }
   Task& task = make_task(from, call);
   // Store this cleanup's number before removing any tombstone. Once they are gone, only that number
@@ -182,94 +185,96 @@ void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
   save_mark(task, replica.mark, now);
 }
 
-void RoundVoter::save_mark(Task& call, const core::RoundMark& mark, Now now) {
-  call.is_marking = true;
-  const StoreStatus status = core_.round_marks.save(call.partition, mark, call.id);
+void RoundVoter::save_mark(Task& task, const core::RoundMark& mark, Now now) {
+  task.is_marking = true;
+  const StoreToken token = core_.stores.next_token();
+  const StoreStatus status = core_.round_marks.save(task.call.partition, mark, token);
   if (status != StoreStatus::kPending) {
-    on_mark_saved(call, status == StoreStatus::kDone, now);
+    return on_mark_saved(task, status == StoreStatus::kDone, now);
   }
+  core_.stores.wait(token, std::bind_front(&RoundVoter::on_mark_saved, this, std::ref(task)));
 }
 
-void RoundVoter::on_mark_saved(Task& call, bool ok, Now now) {
-  call.is_marking = false;
-  core::LocalReplica& replica = core_.replicas.at(call.partition);
+void RoundVoter::on_mark_saved(Task& task, bool ok, Now now) {
+  task.is_marking = false;
+  core::LocalReplica& replica = core_.replicas.at(task.call.partition);
   if (!ok) {
     ++core_.metrics.storage_failures;
-    return end(call, RoundStatus::kFailed);
+    return end(task, RoundStatus::kFailed, now);
   }
-  if (call.part == RoundStep::kFenceHints) {
-    return end(call, call.config_version == core_.topology.cluster_config_version()
-                         ? RoundStatus::kOk
-                         : RoundStatus::kNotNow);
+  if (task.call.part == RoundStep::kFenceHints) {
+    return end(task,
+               task.call.config_version == core_.topology.cluster_config_version()
+                   ? RoundStatus::kOk
+                   : RoundStatus::kNotNow,
+               now);
   }
-  if (call.part == RoundStep::kCommit) {
-    answer(call.from, call.request, RoundStatus::kOk, call.partition);
-    if (replica.reaped.size() + call.items.size() > kReapedMax) {
+  if (task.call.part == RoundStep::kCommit) {
+    if (replica.reaped.size() + task.items.size() > kReapedMax) {
       // Forgetting is safe: any tombstones that return are removed by a later cleanup.
       replica.reaped.clear();
     }
-    for (const Item& item : call.items) {
-      if (item.is_drop && replica.mark.round == call.round) {
+    for (const Item& item : task.items) {
+      if (item.is_drop && replica.mark.round == task.call.round) {
         replica.reaped.emplace_back(item.key.hash(), item.digest);
       }
     }
     std::sort(replica.reaped.begin(), replica.reaped.end());
-    return take_items(call, now);
+    ++task.open;  // The reply does not wait for the keys, but the request must outlive it.
+    take_items(task, now);
+    answer(task.from, task.call, RoundStatus::kOk, now);
+    return item_done(task, now);
   }
-  if (!may_vote(call.from, call.partition, call.epoch, call.config_version) ||
-      replica.actor != call.actor) {
-    return end(call, RoundStatus::kNotNow);
+  if (!may_still_vote(task)) {
+    return end(task, RoundStatus::kNotNow, now);
   }
-  replica.mark.clean = std::max(replica.mark.clean, call.round);
-  const Task voted = std::move(call);
-  table_.free(call);
-  RoundReply reply;
-  reply.id = voted.request;
-  reply.rounds = core_.round_marks.rounds(voted.partition);
-  reply.actor = voted.actor;
-  reply.agreed = voted.agreed;
-  answer(voted.from, reply);
-}
-
-uint64_t RoundVoter::wait_for_key(Task& call, size_t index) {
-  Task& key = table_.make();
-  key.is_key = true;
-  key.call = call.id;
-  key.index = index;
-  ++call.open;
-  return key.id;
+  replica.mark.clean = std::max(replica.mark.clean, task.call.round);
+  answer(task.from,
+         {task.call.id, RoundStatus::kOk, core_.round_marks.rounds(task.call.partition), task.actor,
+          task.agreed},
+         now);
+  free(task);
 }
 
 size_t RoundVoter::items_at_once() const {
   return core_.config.cache.evicts() ? kCacheItemsAtOnce : kItemsAtOnce;
 }
 
-void RoundVoter::take_items(Task& call, Now now) {
-  ++call.open;
-  while (call.next < call.items.size() && !call.has_failed && call.open <= items_at_once()) {
-    const size_t index = call.next++;
-    const KeyRef key = call.items[index].key.ref();
+void RoundVoter::take_items(Task& task, Now now) {
+  ++task.open;
+  while (task.next < task.items.size() && !task.has_failed && task.open <= items_at_once()) {
+    const size_t index = task.next++;
+    const KeyRef key = task.items[index].key.ref();
     if (core_.topology.has_layers() &&
-        core_.topology.with_partition(key).partition != call.partition) {
+        core_.topology.with_partition(key).partition != task.call.partition) {
       continue;  // A new replication factor has since moved the key to another partition.
     }
     core::LocalKeyState held;
     const LoadStatus status = core_.store.load(key, &held);
-    if (status == LoadStatus::kLoaded) {
-      take_item(call, index, held, now);
-    } else if (status == LoadStatus::kPending) {
-      load_item(call, index);
+    if (status == LoadStatus::kPending) {
+      ++task.open;
+      core_.loads.wait({&key, 1},
+                       [this, &task, index](LoadStatus loaded, core::KeyLoads::Keys,
+                                            std::span<core::LocalKeyState> states, Now later) {
+                         take_item(task, index, loaded, states.front(), later);
+                         item_done(task, later);
+                       });
     } else {
-      call.has_failed = true;
+      take_item(task, index, status, held, now);
     }
   }
-  item_done(call, now);
+  item_done(task, now);
 }
 
 /// Votes on removing one key or, after the commit, removes it.
-void RoundVoter::take_item(Task& call, size_t index, const core::LocalKeyState& held, Now now) {
-  const Item& item = call.items[index];
-  const bool is_vote = call.part == RoundStep::kPrepare;
+void RoundVoter::take_item(Task& task, size_t index, LoadStatus status,
+                           const core::LocalKeyState& held, Now now) {
+  if (status != LoadStatus::kLoaded) {
+    task.has_failed = true;
+    return;
+  }
+  const Item& item = task.items[index];
+  const bool is_vote = task.call.part == RoundStep::kPrepare;
   const core::KeyStats mark = held.stats();
   const bool is_live = held.large != nullptr
                            ? held.large->summary().has_live_sibling(now.cluster_ms)
@@ -284,31 +289,31 @@ void RoundVoter::take_item(Task& call, size_t index, const core::LocalKeyState& 
     return;
   }
   if (is_vote) {
-    vote_for_item(call, index, held, mark, now);
+    vote_for_item(task, index, held, mark, now);
   } else {
-    reap_item(call, index, held, mark, now);
+    reap_item(task, index, held, mark, now);
   }
 }
 
 /// Stores the state again before voting for it. The vote promises that the state is as durable as a
 /// normal write, but the loaded state may not have reached the engine yet.
-void RoundVoter::vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,
+void RoundVoter::vote_for_item(Task& task, size_t index, const core::LocalKeyState& held,
                                const core::KeyStats& mark, Now now) {
   if (!core_.config.cache.evicts()) {
     core_.budget.spend(entropy::BackgroundWork::kReaping,
                        entropy::BackgroundBudget::kBytesPerReapedKey + value_bytes(held.state));
   }
-  const StoreStatus status = store_item(call, index, mark, held, now);
-  call.has_failed = call.has_failed || status == StoreStatus::kFailed;
-  call.agreed[index] = '\1';
+  const StoreStatus status = store_item(task, index, mark, held, now);
+  task.has_failed = task.has_failed || status == StoreStatus::kFailed;
+  task.agreed[index] = '\1';
 }
 
-void RoundVoter::reap_item(Task& call, size_t index, const core::LocalKeyState& held,
+void RoundVoter::reap_item(Task& task, size_t index, const core::LocalKeyState& held,
                            const core::KeyStats& mark, Now now) {
-  const Item& item = call.items[index];
+  const Item& item = task.items[index];
   const KeyRef key = item.key.ref();
   KINDRED_ASSERT(
-      call.part == RoundStep::kCommit && !call.is_marking,
+      task.call.part == RoundStep::kCommit && !task.is_marking,
       "A replica removes tombstones only after it has stored the commit of their cleanup.");
   if (item.is_drop) {
     const bool is_gone = core_.store.commit(key, mark, core::KeyStats{}, std::string_view(),
@@ -319,102 +324,160 @@ void RoundVoter::reap_item(Task& call, size_t index, const core::LocalKeyState& 
   core::LocalKeyState pruned = held;
   if (held.large != nullptr) {
     types::Collection collection = *held.large;
-    collection.prune(call.in_use);
+    collection.prune(task.in_use);
     pruned = core::LocalKeyState::of(std::move(collection));
   } else {
-    prune(pruned.state, call.in_use);
+    prune(pruned.state, task.in_use);
   }
   if (pruned.state.context != held.state.context && !pruned.state.never_written()) {
-    const StoreStatus status = store_item(call, index, mark, pruned, now);
+    const StoreStatus status = store_item(task, index, mark, pruned, now);
     core_.metrics.pruned_keys += status != StoreStatus::kFailed ? 1 : 0;
   }
 }
 
 /// Stores a state whose elements have not changed. For a paged collection that writes only the
 /// head. It fails if the key first needs a lengthy rewrite, which loading it has requested.
-StoreStatus RoundVoter::store_item(Task& call, size_t index, const core::KeyStats& before,
+StoreStatus RoundVoter::store_item(Task& task, size_t index, const core::KeyStats& before,
                                    const core::LocalKeyState& after, Now now) {
   std::optional<core::PreparedWrite> write;
   if (!core_.page_work.try_now([&] { write.emplace(after, core_.store.write_context()); })) {
     return StoreStatus::kFailed;
   }
-  const uint64_t id = wait_for_key(call, index);
-  const StoreStatus status = core_.store.commit_prepared(call.items[index].key.ref(), before,
-                                                         *write, core_.config.durability, id, now);
-  if (status != StoreStatus::kPending) {
-    table_.free(*table_.find(id));
-    --call.open;
+  const StoreToken token = core_.stores.next_token();
+  const StoreStatus status = core_.store.commit_prepared(
+      task.items[index].key.ref(), before, *write, core_.config.durability, token, now);
+  if (status == StoreStatus::kPending) {
+    ++task.open;
+    core_.stores.wait(token, [this, &task](bool ok, Now later) {
+      if (!ok) {
+        ++core_.metrics.storage_failures;
+        core_.replicas.retire_actor(task.call.partition);
+        task.has_failed = true;
+      }
+      item_done(task, later);
+    });
   }
   return status;
 }
 
-void RoundVoter::item_done(Task& call, Now now) {
-  --call.open;
-  const bool has_more = call.next < call.items.size() && !call.has_failed;
-  if (has_more && call.open < items_at_once()) {
-    take_items(call, now);
-  } else if (call.open == 0) {
-    items_done(call, now);
+void RoundVoter::item_done(Task& task, Now now) {
+  --task.open;
+  const bool has_more = task.next < task.items.size() && !task.has_failed;
+  if (has_more && task.open < items_at_once()) {
+    take_items(task, now);
+  } else if (task.open == 0) {
+    items_done(task, now);
   }
 }
 
-void RoundVoter::items_done(Task& call, Now now) {
-  if (call.part == RoundStep::kCommit) {
-    return table_.free(call);
+void RoundVoter::items_done(Task& task, Now now) {
+  if (task.call.part == RoundStep::kCommit) {
+    return free(task);
   }
-  if (call.has_failed) {
-    return end(call, RoundStatus::kFailed);
+  if (task.has_failed) {
+    return end(task, RoundStatus::kFailed, now);
   }
-  if (call.agreed.find('\1') == std::string::npos) {
-    return end(call, RoundStatus::kUnequal);
+  if (task.agreed.find('\1') == std::string::npos) {
+    return end(task, RoundStatus::kUnequal, now);
   }
-  if (!may_vote(call.from, call.partition, call.epoch, call.config_version) ||
-      core_.replicas.at(call.partition).actor != call.actor) {
-    return end(call, RoundStatus::kNotNow);
+  if (!may_still_vote(task)) {
+    return end(task, RoundStatus::kNotNow, now);
   }
   KINDRED_ASSERT(
-      call.open == 0 && call.next == call.items.size(),
+      task.open == 0 && task.next == task.items.size(),
       "A replica votes for a tombstone cleanup only after checking and storing every key.");
   core::RoundMark mark;
-  mark.clean = call.round;
-  save_mark(call, mark, now);
+  mark.clean = task.call.round;
+  save_mark(task, mark, now);
 }
 
-/// The request outlives the load, because it does not end while any of its items is open.
-void RoundVoter::load_item(Task& call, size_t index) {
-  ++call.open;
-  const KeyRef key = call.items[index].key.ref();
-  core_.loads.wait({&key, 1}, [this, &call, index](LoadStatus status, core::KeyLoads::Keys,
-                                                   std::span<core::LocalKeyState> held, Now now) {
-    if (status == LoadStatus::kLoaded) {
-      take_item(call, index, held.front(), now);
-    } else {
-      call.has_failed = true;
+void RoundLookup::tick(Now now) {
+  if (has_unknown_ && now.mono_us >= retry_at_us_) {
+    request_unknown(now);
+  }
+}
+
+void RoundLookup::on_reply(const RoundReply& reply, Now now) {
+  const auto request = requests_.extract(reply.id);
+  if (request.empty()) {
+    return;
+  }
+  on_current_round(request.mapped(), reply);
+  if (requests_.empty()) {
+    request_unknown(now);
+  }
+}
+
+void RoundLookup::request_unknown(Now now) {
+  has_unknown_ = false;
+  requests_.clear();
+  request_missing(now);
+}
+
+void RoundLookup::request_missing(Now now) {
+  if (requests_.empty()) {
+    const uint64_t members = core_.topology.cluster().members.size();
+    retry_at_us_ = now.mono_us + std::max(kLookupRetryUs, kLookupRetryPerMemberUs * members) +
+                   2 * core_.topology.farthest_us();
+  }
+  std::vector<bool> is_in_flight(core_.replicas.size());
+  for (const auto& [id, partition] : requests_) {
+    is_in_flight[partition] = true;
+  }
+  for (uint32_t p = 0; p < core_.replicas.size() && requests_.size() < kLookupsMax; ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    if (!is_in_flight[p] && core_.topology.is_mine(partition) &&
+        !core_.replicas.at(partition).knows_round && !core_.topology.others_up(partition).empty()) {
+      has_unknown_ = true;
+      request_current_round(partition);
     }
-    item_done(call, now);
-    after_load_(now);
-  });
+  }
 }
 
-void RoundVoter::on_stored(uint64_t id, bool ok, Now now) {
-  Task* task = table_.find(id);
-  if (task == nullptr) {
+void RoundLookup::request_current_round(uint16_t partition) {
+  const auto others = core_.topology.others_up(partition);
+  RoundCall message;
+  message.id = core::counted_id(core_.config.shard_index, core::IdKind::kRoundLookup, ++counter_);
+  message.part = RoundStep::kAsk;
+  message.epoch = core_.topology.epoch(partition);
+  message.config_version = core_.topology.cluster_config_version();
+  message.partition = partition;
+  requests_[message.id] = partition;
+  // Rotate among the replicas, because a bootstrapping one cannot answer.
+  core_.ports.send(others[message.id % others.size()], message);
+}
+
+/// Handles another replica's report of the partition's latest tombstone cleanup round.
+void RoundLookup::on_current_round(uint16_t partition, const RoundReply& reply) {
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  const bool is_credible = core_.round_marks.is_credible(reply.rounds.committed) &&
+                           core_.round_marks.is_credible(reply.rounds.clean);
+  if (reply.status != RoundStatus::kOk || replica.knows_round || !is_credible) {
     return;
   }
-  if (!task->is_key) {
-    return task->is_marking ? on_mark_saved(*task, ok, now) : void();
+  replica.knows_round = true;
+  core::RoundMark mark;
+  mark.hint_round_min = reply.rounds.committed;
+  replica.mark.hint_round_min = std::max(replica.mark.hint_round_min, mark.hint_round_min);
+  // Each hint is labelled with the number of a tombstone cleanup, and replicas reject labels below
+  // the last committed one. Use the highest number that the peer voted for, because that cleanup
+  // may have committed without the peer knowing yet.
+  mark.new_hint_round = reply.rounds.clean;
+  replica.mark.new_hint_round = std::max(replica.mark.new_hint_round, mark.new_hint_round);
+  // A replica with keys may have missed deletions, so only an empty one can simply count as up to
+  // date with the latest tombstone cleanup. After a flush or a storage error, the Merkle tree's key
+  // count is unreliable, so assume that there are keys.
+  const bool has_keys = replica.tree.tree().keys() != 0 || !replica.tree.is_exact();
+  if (replica.state != core::ReplicaState::kNone && has_keys) {
+    core_.round_marks.observe_commit(partition, reply.rounds.committed);
+  } else if (replica.state != core::ReplicaState::kNone) {
+    mark.round = reply.rounds.committed;
+    replica.mark.round = std::max(replica.mark.round, mark.round);
+    replica.mark.clean = std::max(replica.mark.clean, mark.round);
   }
-  Task* call = table_.find(task->call);
-  table_.free(*task);
-  if (call == nullptr) {
-    return;
+  if (mark.new_hint_round != 0) {
+    core_.round_marks.save(partition, mark);  // If it is lost, the number is fetched again.
   }
-  if (!ok) {
-    ++core_.metrics.storage_failures;
-    core_.replicas.retire_actor(call->partition);
-    call->has_failed = true;
-  }
-  item_done(*call, now);
 }
 
 }  // namespace kindred::maintenance

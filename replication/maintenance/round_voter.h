@@ -2,11 +2,12 @@
 
 #include <cstdint>
 #include <functional>
+#include <list>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
 
@@ -18,20 +19,14 @@ namespace kindred::maintenance {
 /// See docs/design/repair.md.
 class RoundVoter {
  public:
-  /// `after_load` is called when a load has completed, after which take_own_replies() may have
-  /// more.
-  RoundVoter(core::ShardCore& core, std::function<void(Now)> after_load);
+  using OwnReply = std::function<void(const RoundReply& reply, Now now)>;
+
+  /// `own_reply` receives the replies to this node's own requests, possibly during on_call().
+  RoundVoter(core::ShardCore& core, OwnReply own_reply)
+      : core_(core), own_reply_(std::move(own_reply)) {}
 
   void on_call(NodeId from, const RoundCall& call, Now now);
-  void on_stored(uint64_t id, bool ok, Now now);
-  bool active() const { return table_.size() != 0; }
-
-  /// A reply to a request from this node's own Reaper.
-  struct OwnReply {
-    RoundReply reply;
-    std::string agreed;
-  };
-  std::vector<OwnReply> take_own_replies() { return std::exchange(own_replies_, {}); }
+  bool active() const { return !tasks_.empty(); }
 
  private:
   struct Item {
@@ -39,18 +34,10 @@ class RoundVoter {
     Digest digest = 0;
     bool is_drop = false;
   };
-  /// A request in progress, or one of its keys that is waiting for the storage engine.
+  /// A request in progress. It outlives its loads and writes.
   struct Task {
-    uint64_t id = 0;
-    bool is_key = false;
-    // The following fields are used if the task is a request (`is_key` is false).
     NodeId from = 0;
-    MessageId request = 0;
-    RoundStep part = RoundStep::kPrepare;
-    Epoch epoch = 0;
-    uint64_t config_version = 0;
-    uint16_t partition = 0;
-    Round round = 0;
+    RoundCall call;  // Its lists are cleared, because the message owned them.
     ActorId actor = 0;
     std::vector<ActorId> in_use;
     std::vector<Item> items;
@@ -61,43 +48,69 @@ class RoundVoter {
     size_t open = 0;
     bool has_failed = false;
     bool is_marking = false;
-    // If the task is a single key, these are the id of its request and its index in that request's
-    // `items`.
-    uint64_t call = 0;
-    size_t index = 0;
-    void reset() { *this = Task{}; }
   };
 
-  void report_round(NodeId from, const RoundCall& call);
+  void report_round(NodeId from, const RoundCall& call, Now now);
   void prepare(NodeId from, const RoundCall& call, Now now);
   void block_old_hints(NodeId from, const RoundCall& call, Now now);
   void commit(NodeId from, const RoundCall& call, Now now);
   Task& make_task(NodeId from, const RoundCall& call);
   bool is_owner_of(NodeId node, uint16_t partition) const;
-  bool may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t config_version) const;
+  bool may_vote(NodeId from, const RoundCall& call) const;
+  bool may_still_vote(const Task& task) const;
   size_t items_at_once() const;
-  void take_items(Task& call, Now now);
-  void take_item(Task& call, size_t index, const core::LocalKeyState& held, Now now);
-  void vote_for_item(Task& call, size_t index, const core::LocalKeyState& held,
+  void take_items(Task& task, Now now);
+  void take_item(Task& task, size_t index, LoadStatus status, const core::LocalKeyState& held,
+                 Now now);
+  void vote_for_item(Task& task, size_t index, const core::LocalKeyState& held,
                      const core::KeyStats& mark, Now now);
-  void reap_item(Task& call, size_t index, const core::LocalKeyState& held,
+  void reap_item(Task& task, size_t index, const core::LocalKeyState& held,
                  const core::KeyStats& mark, Now now);
-  void load_item(Task& call, size_t index);
-  StoreStatus store_item(Task& call, size_t index, const core::KeyStats& before,
+  StoreStatus store_item(Task& task, size_t index, const core::KeyStats& before,
                          const core::LocalKeyState& after, Now now);
-  void item_done(Task& call, Now now);
-  void items_done(Task& call, Now now);
-  void save_mark(Task& call, const core::RoundMark& mark, Now now);
-  void on_mark_saved(Task& call, bool ok, Now now);
-  uint64_t wait_for_key(Task& call, size_t index);
-  void answer(NodeId to, MessageId id, RoundStatus status, uint16_t partition);
-  void answer(NodeId to, const RoundReply& reply);
-  void end(Task& call, RoundStatus status);
+  void item_done(Task& task, Now now);
+  void items_done(Task& task, Now now);
+  void save_mark(Task& task, const core::RoundMark& mark, Now now);
+  void on_mark_saved(Task& task, bool ok, Now now);
+  void answer(NodeId to, const RoundCall& call, RoundStatus status, Now now);
+  void answer(NodeId to, const RoundReply& reply, Now now);
+  void end(Task& task, RoundStatus status, Now now);
+  void free(const Task& task);
 
   core::ShardCore& core_;
-  std::function<void(Now)> after_load_;
-  core::OpTable<Task> table_;
-  std::vector<OwnReply> own_replies_;
+  const OwnReply own_reply_;
+  std::list<Task> tasks_;
+};
+
+/// Asks peers for the number of a partition's latest tombstone cleanup round (see Reaper) when this
+/// node does not know it, for example because its replica is new. The replica needs the number to
+/// reject data that was deleted before that cleanup.
+class RoundLookup {
+ public:
+  explicit RoundLookup(core::ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
+
+  /// Sends the requests, and abandons earlier ones. Call this when replicas are added.
+  void request_unknown(Now now);
+  /// Sends only the requests that are not in flight. Call this when a peer comes up.
+  void request_missing(Now now);
+  /// Makes the next tick call request_unknown().
+  void note_unknown() {
+    has_unknown_ = true;
+    retry_at_us_ = 0;
+  }
+  void on_reply(const RoundReply& reply, Now now);
+  void tick(Now now);
+  bool active() const { return has_unknown_; }
+
+ private:
+  void request_current_round(uint16_t partition);
+  void on_current_round(uint16_t partition, const RoundReply& reply);
+
+  core::ShardCore& core_;
+  uint64_t counter_;
+  bool has_unknown_ = false;
+  uint64_t retry_at_us_ = 0;
+  std::map<uint64_t, uint16_t> requests_;  // Maps request ids to partitions.
 };
 
 }  // namespace kindred::maintenance

@@ -1,8 +1,9 @@
 #include "replication/maintenance/tree_keeper.h"
 
+#include <functional>
+#include <optional>
 #include <utility>
 
-#include "replication/core/op_table.h"
 #include "replication/core/store/local_key_state.h"
 
 namespace kindred::maintenance {
@@ -33,6 +34,7 @@ void TreeKeeper::tick(Now now) {
   }
   if (is_counting_ && partition_ == kNone && core_.replicas.uncounted() == 0) {
     is_counting_ = false;
+    core_.replicas.may_need_tree_rebuild = true;  // Other sweeps may have been waiting.
     for (const auto& done : std::exchange(count_waiters_, {})) {
       done();
     }
@@ -59,9 +61,9 @@ void TreeKeeper::count_later(uint16_t partition) {
   core::LocalReplica& replica = core_.replicas.at(partition);
   replica.is_counted = false;
   replica.count.reset();
+  replica.sweep.reset();
   replica.tree.reset();
-  replica.tree.invalidate();
-  core_.replicas.may_need_tree_rebuild = true;
+  core_.replicas.invalidate_tree(partition);
   is_counting_ = true;
 }
 
@@ -70,6 +72,15 @@ void TreeKeeper::when_counted(std::function<void()> done) {
     return done();
   }
   count_waiters_.push_back(std::move(done));
+}
+
+bool TreeKeeper::is_sweeping() const {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    if (core_.replicas.at(static_cast<uint16_t>(p)).sweep) {
+      return true;
+    }
+  }
+  return unsynced_erasures_ != 0;
 }
 
 void TreeKeeper::refill_size_ranking(Now now) {
@@ -105,8 +116,10 @@ bool TreeKeeper::find_tree_to_rebuild() {
   for (uint32_t step = 0; step < core_.replicas.size(); ++step) {
     const uint32_t p = (next_ + step) % core_.replicas.size();
     core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
-    if (replica.state == core::ReplicaState::kNone ||
-        !replica.tree.fit(core_.replicas.tree_level_max())) {
+    const uint8_t level_max = core_.replicas.tree_level_max();
+    const bool needs_tree =
+        replica.state != core::ReplicaState::kNone && replica.tree.fit(level_max);
+    if (!needs_tree && !(replica.sweep && may_erase())) {
       continue;
     }
     next_ = p + 1;
@@ -114,7 +127,13 @@ bool TreeKeeper::find_tree_to_rebuild() {
       core_.replicas.at(static_cast<uint16_t>(partition_)).tree.abandon_build();
       abandon_scan();
     }
-    begin_rebuild(replica);
+    if (replica.is_counted) {
+      replica.tree.begin_build(level_max);
+    } else {
+      // The writes so far need not have been tracked, because the count starts only now.
+      core_.replicas.recount(static_cast<uint16_t>(p));
+      replica.tree.begin_build_at(level_max);
+    }
     is_check_ = false;
     begin(p);
     return true;
@@ -123,36 +142,19 @@ bool TreeKeeper::find_tree_to_rebuild() {
   return false;
 }
 
-/// Whatever invalidates the tree during the scan, such as a flush, also restarts the count.
-void TreeKeeper::begin_rebuild(core::LocalReplica& replica) {
-  if (replica.is_counted) {
-    return replica.tree.begin_build(core_.replicas.tree_level_max());
-  }
-  replica.tree.begin_build_at(core_.replicas.tree_level_max());
-  replica.count.reset();
-  replica.first_count.emplace();
-}
-
-void TreeKeeper::count_key(core::LocalReplica& replica, const KeyRef& key,
-                           const core::KeyStats& stats, Now now) {
-  if (!stats.written) {
-    sweep_.add(key.partition);  // A flush has deleted the key, but its record remains.
-  } else if (!replica.first_count->written.contains(key.hash)) {
-    replica.count.of(database_of(key.key)).change(key.key, {}, stats, now.cluster_ms);
-  }
-  replica.first_count->advance_to(key);
-}
-
 void TreeKeeper::read(Now now) {
-  core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
+  core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(partition_));
+  core::ReplicaTree& tree = replica.tree;
   if (tree.building() == nullptr) {
-    return abandon_scan();  // The tree was invalidated again, or the replica was removed.
+    return abandon_scan();  // The replica needs a new scan, or was removed.
   }
   core::ScanOptions options{.values_wanted = is_counting_ || is_scrub_, .skips_corrupt = true};
   if (is_counting_) {
     options.entries_max = kCountPageEntriesMax;
   } else {
-    options.work = work();
+    options.work = is_scrub_       ? entropy::BackgroundWork::kScrubs
+                   : replica.sweep ? entropy::BackgroundWork::kSweeps
+                                   : entropy::BackgroundWork::kRebuilds;
   }
   if (scanner_.read(options, now, std::bind_front(&TreeKeeper::on_page, this))) {
     requested_us_ = now.mono_us;
@@ -172,13 +174,51 @@ void TreeKeeper::take(core::LocalReplica& replica, const core::VisitedKey& key, 
     }
   }
   if (is_scrub_) {
-    core_.budget.spend(work(), entry.record.size());
+    core_.budget.spend(entropy::BackgroundWork::kScrubs, entry.record.size());
     scrubber_.take(entry, is_replaced);
   }
   core_.field_expiries.note_change(entry.key, {}, stats, now.cluster_ms);
   replica.tree.building()->add(position, stats.digest);
-  if (!replica.is_counted) {
-    count_key(replica, entry.key, stats, now);
+  // A scan that has started again passes keys that the sweep has already handled.
+  if (!is_check_ && replica.sweep && replica.sweep->is_ahead(entry.key)) {
+    sweep(replica, key, now);
+    replica.sweep->last.emplace(entry.key);
+  }
+}
+
+/// Counts a record, or erases it if it is obsolete.
+void TreeKeeper::sweep(core::LocalReplica& replica, const core::VisitedKey& key, Now now) {
+  const RangeEntry& entry = key.entry;
+  core::SweepProgress& progress = *replica.sweep;
+  if (progress.written.contains(entry.key.hash)) {
+    // Skip a key that was written after the sweep started. That write already updated the key
+    // count, and `entry` may hold the record from before the write.
+    return;
+  }
+  if (!key.state.never_written()) {
+    const DatabaseId database = database_of(entry.key.key);
+    if (has_database(progress.recounted_databases, database)) {
+      replica.count.of(database).change(entry.key.key, {}, key.stats(), now.cluster_ms);
+    }
+    return;
+  }
+  // A flushed record stays dead if a crash restores it. One that a key migration has left behind
+  // would come alive when the key migrates back.
+  const bool is_durable = core_.topology.dead().is_left_behind(entry.key);
+  const StoreToken token = is_durable ? core_.stores.next_token() : 0;
+  const Durability durability = is_durable ? core_.config.durability : Durability::kMemory;
+  const StoreStatus status = may_erase() ? core_.store.commit(entry.key, {.file = entry.file}, {},
+                                                              {}, durability, token, now)
+                                         : StoreStatus::kFailed;
+  progress.must_repeat = progress.must_repeat || status == StoreStatus::kFailed;
+  if (is_durable && status == StoreStatus::kPending) {
+    ++unsynced_erasures_;
+    core_.stores.wait(token, [this, partition = entry.key.partition](bool ok, Now) {
+      --unsynced_erasures_;
+      if (!ok) {
+        core_.replicas.recount(partition);
+      }
+    });
   }
 }
 
@@ -229,18 +269,22 @@ void TreeKeeper::finish_scan(Now now) {
   core::LocalReplica& replica = core_.replicas.at(partition);
   core::ReplicaTree& tree = replica.tree;
   partition_ = kNone;
-  if (!std::exchange(replica.is_counted, true) && replica.sweep) {
-    replica.sweep->recounted_databases = {};  // The waiting sweep must not count the keys again.
-  }
-  replica.first_count.reset();
   if (!is_check_) {
-    return tree.finish_build();
+    tree.finish_build();
+    replica.is_counted = true;
+    if (const auto swept = std::exchange(replica.sweep, std::nullopt)) {
+      if (swept->must_repeat) {
+        core_.replicas.sweep(partition);
+      }
+      tick(now);  // After a flush, many replicas are waiting, and most may be small.
+    }
+    return;
   }
   is_check_ = false;
   core_.metrics.verified_replicas += tree.is_unchecked() ? 1 : 0;
   if (!tree.finish_check()) {
     ++core_.metrics.corrected_replicas;
-    sweep_.recount_keys(partition);
+    core_.replicas.recount(partition);
   }
   if (std::exchange(is_scrub_, false)) {
     scrubber_.end_scan(now);

@@ -2,27 +2,29 @@
 
 #include <cstdint>
 #include <functional>
-#include <span>
 #include <vector>
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
 #include "replication/maintenance/scrubber.h"
-#include "replication/maintenance/sweep.h"
 
 namespace kindred::maintenance {
 
-/// Maintains the Merkle trees of a shard's replicas. It shrinks trees that are too deep, and
-/// rebuilds those that are too shallow or possibly wrong, one at a time within the background
-/// budget. When otherwise idle, it slowly verifies the trees that were loaded from disk at startup.
-/// A scrub is such a verification, which also passes the records to the Scrubber.
+/// Scans the shard's replicas, one at a time within the background budget, to bring everything that
+/// is derived from their records up to date. Each scan builds a Merkle tree, and may do more:
 ///
-/// It also counts the keys of the replicas that the startup did not read. Commands such as DBSIZE
+/// - A rebuild replaces a tree that is too shallow or possibly wrong. Trees that are too deep are
+///   shrunk without a scan.
+/// - A sweep also deletes the records that a flush or key migration has made obsolete, and may
+///   recount the others. Until they are deleted, KeyStore::load() hides them from reads.
+/// - A verification runs slowly when nothing else does, and compares its tree with the current one.
+///   A scrub is a verification that also passes the records to the Scrubber.
+///
+/// The replicas that the startup did not read get a sweep that only counts. Commands such as DBSIZE
 /// wait for those scans, so the budget does not limit them. See docs/design/storage.md.
 class TreeKeeper {
  public:
-  TreeKeeper(core::ShardCore& core, Sweep& sweep, Scrubber& scrubber)
-      : core_(core), sweep_(sweep), scrubber_(scrubber) {}
+  TreeKeeper(core::ShardCore& core, Scrubber& scrubber) : core_(core), scrubber_(scrubber) {}
 
   /// Creates an empty tree for each of the shard's partitions that lacks one.
   void on_new_cluster();
@@ -33,9 +35,7 @@ class TreeKeeper {
   /// Schedules a scan that builds the replica's tree and counts its keys. Call this only at
   /// startup.
   void count_later(uint16_t partition);
-  /// Returns true until those scans have finished. The Sweep must not run before then.
-  bool is_counting() const { return is_counting_; }
-  /// Calls `done` as soon as is_counting() is false, possibly before this returns.
+  /// Calls `done` as soon as those scans have finished, possibly before this returns.
   void when_counted(std::function<void()> done);
   /// Verifies all trees, which also passes every stored key to the SizeRanking. Does nothing during
   /// another scan, or within a minute of the previous call that took effect.
@@ -45,17 +45,17 @@ class TreeKeeper {
     core_.replicas.at(partition).tree.request_check();
     has_unchecked_ = true;
   }
+  /// Returns true until all sweeps have ended, and their erasures are as durable as they must be.
+  bool is_sweeping() const;
   bool active() const {
     return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_ ||
-           is_counting_;
+           is_counting_ || unsynced_erasures_ != 0;
   }
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
 
-  entropy::BackgroundWork work() const {
-    return is_scrub_ ? entropy::BackgroundWork::kScrubs : entropy::BackgroundWork::kRebuilds;
-  }
+  bool may_erase() const { return !is_counting_ && core_.storage.accepts_writes(); }
   bool find_tree_to_rebuild();
   void find_unchecked();
   void begin(uint32_t partition);
@@ -64,12 +64,9 @@ class TreeKeeper {
   void take(core::LocalReplica& replica, const core::VisitedKey& key, Now now);
   void finish_scan(Now now);
   void abandon_scan();
-  void begin_rebuild(core::LocalReplica& replica);
-  void count_key(core::LocalReplica& replica, const KeyRef& key, const core::KeyStats& stats,
-                 Now now);
+  void sweep(core::LocalReplica& replica, const core::VisitedKey& key, Now now);
 
   core::ShardCore& core_;
-  Sweep& sweep_;
   Scrubber& scrubber_;
   uint32_t partition_ = kNone;  // The partition being scanned.
   uint32_t next_ = 0;           // The partition at which the search for work resumes.
@@ -77,6 +74,7 @@ class TreeKeeper {
   bool has_unchecked_ = false;
   bool is_counting_ = false;
   std::vector<std::function<void()>> count_waiters_;
+  size_t unsynced_erasures_ = 0;
   bool is_check_ = false;      // Whether the current scan is a verification instead of a rebuild.
   bool is_scrub_ = false;      // Whether that verification is a scrub.
   uint64_t requested_us_ = 0;  // The time at which the current batch of records was requested.

@@ -2,11 +2,18 @@
 
 #include <cstdint>
 #include <string>
+#include <tuple>
 
 #include "replication/ports/messages.h"
 #include "replication/ring/slot.h"
 
 namespace kindred {
+
+/// Returns true if `a` precedes `b` in the storage engine's key order.
+inline bool is_stored_before(const KeyRef& a, const KeyRef& b) {
+  return std::tuple(a.slot, a.hash, a.key.size(), a.key) <
+         std::tuple(b.slot, b.hash, b.key.size(), b.key);
+}
 
 /// A cursor for reading a partition page by page, in the storage order (slot, hash, key).
 struct KeyCursor {

@@ -172,7 +172,7 @@ struct RangeEntry {
   KeyRef key;
   std::string_view record;
   /// If `record` is only a summary of a large collection, the digest of the full collection.
-  /// Otherwise 0. It is never transmitted.
+  /// Otherwise 0. It is transmitted only in a page of digests, whose entries have no records.
   Digest full_digest = 0;
   /// The size of the key if `record` is a summary or lacks its values. It is never transmitted.
   KeySize full_size = {};
@@ -221,7 +221,7 @@ struct ForwardReply {
   const Outcome* outcome = nullptr;  // Set if the status is kDone.
 };
 
-/// Asks for a page of a partition's keys, for example for a bootstrap or SCAN.
+/// Asks for a page of a partition's keys, for a bootstrap, an exchange or SCAN.
 struct FetchRange {
   MessageId id = 0;
   Epoch epoch = 0;
@@ -241,6 +241,9 @@ struct FetchRange {
   uint64_t last_hash = ~uint64_t{0};
   /// True for a SCAN with the local quorum scope, which must not wait for the log.
   bool is_local = false;
+  /// If true, the reply has each key's digest instead of its record, and does not wait for the log.
+  /// The digest is 0 if FLUSHALL or FLUSHDB has made the stored record obsolete.
+  bool digests_only = false;
 };
 
 struct FetchRangeReply {
@@ -253,6 +256,7 @@ struct FetchRangeReply {
   /// The last committed entry in the sender's log. A bootstrapping replica may rely on this page
   /// only once its own log has caught up to that entry.
   LogPosition log = {};
+  bool digests_only = false;  // See FetchRange.
 };
 
 /// Asks for node hashes from a replica's Merkle tree during anti-entropy.
@@ -277,33 +281,6 @@ struct TreeReply {
   uint8_t leaf_level = 0;
   uint64_t keys = 0;  // The number of keys in the replica.
   std::span<const uint64_t> hashes;
-};
-
-/// Asks a replica for the keys in a range and the digests of their states.
-struct KeyDigestsFetch {
-  MessageId id = 0;
-  Epoch epoch = 0;
-  uint16_t partition = 0;
-  Stamp flush_stamp = 0;
-  uint16_t from_slot = 0;  // The range is specified as in FetchRange.
-  uint64_t from_hash = 0;
-  uint16_t last_slot = 0;
-  uint64_t last_hash = 0;
-  uint32_t entries_max = 0;
-  std::string_view after_key;
-};
-
-struct StateDigest {
-  KeyRef key;
-  /// The state's digest, or 0 if FLUSHALL or FLUSHDB has made the stored record obsolete.
-  Digest digest = 0;
-};
-
-struct KeyDigestsReply {
-  MessageId id = 0;
-  FetchStatus status = FetchStatus::kOk;
-  bool done = false;  // True if the range has no keys after the last entry.
-  std::span<const StateDigest> entries;
 };
 
 /// A key that a tombstone cleanup round will erase or compact, provided that its state still
@@ -452,11 +429,10 @@ struct ScrubReply {
   uint64_t keys_damaged = 0;  // The keys that are still damaged.
 };
 
-using Message =
-    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply, FetchRange,
-                 FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
-                 RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply,
-                 RelayReceipt, AccessReport, ScrubRequest, ScrubReply>;
+using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply,
+                             FetchRange, FetchRangeReply, TreeFetch, TreeReply, RoundCall,
+                             RoundReply, LeaderMessage, Await, Wake, DifferenceFetch,
+                             DifferenceReply, RelayReceipt, AccessReport, ScrubRequest, ScrubReply>;
 
 /// Returns the route of a relayed message, or null.
 inline const RelayRoute* route_of(const Message& message) {

@@ -411,12 +411,14 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.done = done;
   reply.rounds = task->rounds;
   reply.log = task->log;
+  reply.digests_only = task->range.digests_only;
   const bool is_bootstrapped =
       core_.replicas.at(task->range.partition).state == core::ReplicaState::kBootstrapped;
   reply.status = !ok               ? FetchStatus::kFailed
                  : is_bootstrapped ? FetchStatus::kOk
                                    : FetchStatus::kBootstrapping;
-  if (core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed) {
+  if (!reply.digests_only &&
+      core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed) {
     // Tombstones were removed during the read, so the page may mix data from before and after that
     // cleanup round.
     reply.status = FetchStatus::kFailed;
@@ -438,6 +440,11 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
       if (!core_.ports.decode(entry.key, entry.record, &state)) {
         continue;  // Shard::range_read() quarantines corrupt records.
       }
+      if (reply.digests_only) {
+        core_.topology.drop_flushed(entry.key, state);
+        stripped.push_back({entry.key, {}, core::key_stats(entry, state).digest});
+        continue;
+      }
       core::strip_for_scan(entry, &state);
       records.emplace_back(core_.ports.encode(entry.key, state));
       stripped.push_back(RangeEntry{entry.key, records.back()});
@@ -448,9 +455,11 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     }
   }
   reply.entries = stripped;
-  if (core::TableId::kind_of(reply.id) == core::IdKind::kBootstrap) {
+  if (const core::IdKind kind = core::TableId::kind_of(reply.id);
+      kind == core::IdKind::kBootstrap || kind == core::IdKind::kExchangedKey) {
     for (const RangeEntry& entry : reply.entries) {
-      core_.budget.spend_for_peer(entropy::BackgroundWork::kTransfers,
+      core_.budget.spend_for_peer(reply.digests_only ? entropy::BackgroundWork::kExchanges
+                                                     : entropy::BackgroundWork::kTransfers,
                                   entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
   }
@@ -599,15 +608,20 @@ void Replica::send_state(NodeId from, const Fetch& message, const State& state, 
 
 void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   core::HintsOfKey hints;
-  const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
+  const LoadStatus status = core_.hint_store.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
     return answer_from_hints(from, message, std::move(hints.state));
   }
   if (status != LoadStatus::kPending) {
     return fail_fetch(from, message.id, FetchStatus::kFailed);
   }
-  if (const Task* task = begin_fetch(from, message)) {
-    core_.hint_reader.read(message.key, task->id);
+  if (Task* task = begin_fetch(from, message)) {
+    core_.hint_store.read(message.key, [this, task](LoadStatus loaded, core::HintsOfKey& found,
+                                                    Now) {
+      loaded == LoadStatus::kLoaded ? answer_from_hints(task->from, task->fetch, found.state)
+                                    : fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
+      table_.free(*task);
+    });
   }
 }
 
@@ -633,19 +647,6 @@ void Replica::answer_from_hints(NodeId from, const Fetch& message, State state) 
     return core_.ports.send(from, reply);
   }
   send_state(from, message, state, reply);
-}
-
-void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) {
-  Task* task = table_.find(id);
-  if (task == nullptr) {
-    return;
-  }
-  if (status == LoadStatus::kLoaded) {
-    answer_from_hints(task->from, task->fetch, state);
-  } else {
-    fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
-  }
-  table_.free(*task);
 }
 
 void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
@@ -698,7 +699,8 @@ void Replica::read_range(Task& task) {
   // Wait for unapplied log entries, unless this replica has yet to learn the latest tombstone
   // cleanup round. It cannot apply entries until then and may need the requester to report that
   // round, so waiting could deadlock.
-  if (!entries || task.range.is_local || !core_.replicas.at(partition).knows_round) {
+  if (!entries || task.range.is_local || task.range.digests_only ||
+      !core_.replicas.at(partition).knows_round) {
     return core_.ports.read_range(task.range, task.id);
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {

@@ -23,7 +23,6 @@ class Replica {
   /// split.
   void on_new_partitions();
   void on_stored(uint64_t id, bool ok);
-  void on_hints_read(uint64_t id, LoadStatus status, const State& state);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
   size_t in_flight() const { return table_.size(); }
 

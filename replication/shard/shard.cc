@@ -7,6 +7,7 @@
 #include "replication/atomic/commit/participant.h"
 
 #include "replication/core/store/scanned_records.h"
+#include "replication/sync/exchange.h"
 
 namespace kindred::shard {
 namespace {
@@ -27,22 +28,23 @@ Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
       catch_ups_(core_, replica_, core_.loads),
       difference_responder_(core_, replica_, core_.loads, catch_ups_),
       leadership_(core_, core_.loads, replica_, catch_ups_,
-                  [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
-                    site_repair_.exchange(partition, peer, now, std::move(done));
-                  }),
+                  std::bind_front(&Shard::exchange_for_leader, this)),
       coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_,
-                   std::bind_front(&sync::SiteRepair::exchange, &site_repair_)),
-      bootstrap_(core_, catch_ups_),
-      ownership_handoff_(core_, catch_ups_, coordinator_),
-      hinted_handoff_(core_, replica_),
+                   std::bind_front(&Shard::exchange_for_leader, this)),
       scanner_(core_),
-      sweep_(core_),
-      tree_keeper_(core_, sweep_, scrubber_),
-      tree_responder_(core_),
-      anti_entropy_(core_, catch_ups_),
-      reaper_(core_),
       waits_(core_, core_.loads),
       expiry_(core_) {}
+
+/// `done` may be empty.
+void Shard::exchange_for_leader(uint16_t partition, NodeId peer, Now now,
+                                std::function<void(bool ok)> done) {
+  const auto report = [then = std::move(done)](const sync::SyncResult& result, Now) {
+    if (then) {
+      then(result.ok);
+    }
+  };
+  sync_.exchange(partition, peer, sync::Reason::kLeader, report, now);
+}
 
 void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
                         core::ReplicaState initial_replica_state, Now now) {
@@ -70,22 +72,20 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
       if (flushed) {
         core_.replicas.at(partition).tree.reset();
         // Rebuild the tree from the records that are newer than the flush.
-        core_.replicas.at(partition).tree.invalidate();
+        core_.replicas.invalidate_tree(partition);
       }
     }
   }
-  bootstrap_.on_new_cluster();
-  ownership_handoff_.on_new_cluster();
   tree_keeper_.on_new_cluster();
   if (is_first) {
     site_repair_.on_startup(now);
   }
   if (flushed) {
-    core_.replicas.may_need_tree_rebuild = true;
     core_.clock.observe(stamp_unix_ms(core_.topology.cluster().flush_stamp),
                         core_.topology.cluster().flush_stamp);
     const DatabaseSet databases = core_.topology.dead().changed_since(dead_before);
-    sweep_.start(databases, core_.topology.dead().flushed_since(dead_before));
+    core_.replicas.sweep_all(databases, core_.topology.dead().flushed_since(dead_before),
+                             core_.now_ms);
     expiry_.on_flush(databases, now);
     core_.replicas.size_ranking().drop_databases(databases);
     core_.replicas.size_ranking().expect_scan();  // All trees are about to be rebuilt.
@@ -104,7 +104,7 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
   scanner_.on_new_cluster(now);
   waits_.on_new_cluster();
   evictor_.reconfigure();
-  reaper_.round_lookup().request_unknown(now);
+  round_lookup_.request_unknown(now);
 }
 
 std::vector<uint8_t> Shard::scan_quorums(DatabaseId database) const {
@@ -130,14 +130,13 @@ void Shard::split_replicas(uint32_t known_before) {
     core_.replicas.split(static_cast<uint16_t>(to), from);
     for (const uint16_t partition : {from, static_cast<uint16_t>(to)}) {
       core::LocalReplica& replica = core_.replicas.at(partition);
-      sweep_.recount_keys(partition);
+      core_.replicas.recount(partition);
       replica.tree.shape(partitions.slots_of(partition));
       if (replica.state != core::ReplicaState::kNone) {
         replica.tree.invalidate();  // Without a local replica, the empty tree is already correct.
       }
     }
   }
-  core_.replicas.may_need_tree_rebuild = true;
 }
 
 void Shard::set_alive(NodeId peer, bool alive, Now now) {
@@ -150,17 +149,14 @@ void Shard::set_alive(NodeId peer, bool alive, Now now) {
   if (!alive && core_.topology.has_cluster()) {
     coordinator_.on_peer_down(peer, now);
     scanner_.on_peer_down(peer, now);
-    bootstrap_.on_peer_down(peer);
-    ownership_handoff_.on_peer_down(peer);
-    hinted_handoff_.on_peer_down(peer, now);
-    anti_entropy_.on_peer_down(peer, now);
+    sync_.on_peer_down(peer, now);
     reaper_.on_peer_down(peer, now);
     waits_.on_peer_down(peer);
   } else if (alive) {
     coordinator_.on_peer_up(now);
-    hinted_handoff_.on_peer_up(peer);
+    hinted_handoff_.hurry(peer);
     if (core_.topology.has_cluster()) {
-      reaper_.round_lookup().request_missing(now);
+      round_lookup_.request_missing(now);
     }
   }
 }
@@ -183,9 +179,8 @@ void Shard::set_storage(StorageFault storage_fault) {
   // A reopened storage engine may contain writes that it reported as failed. They were never
   // acknowledged, but they are missing from the Merkle trees.
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-    core_.replicas.at(static_cast<uint16_t>(p)).tree.invalidate();
+    core_.replicas.invalidate_tree(static_cast<uint16_t>(p));
   }
-  core_.replicas.may_need_tree_rebuild = true;
   core_.key_changes.note_all();
 }
 
@@ -220,20 +215,12 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return leadership_.version_waits().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
       return catch_ups_.on_stored(token, ok, now);
-    case core::IdKind::kReap:
-    case core::IdKind::kRoundVote:
-      return reaper_.on_stored(token, ok, now);
     case core::IdKind::kCoordinated:
       return coordinator_.on_stored(token, ok, now);
     case core::IdKind::kReplica:
       return replica_.on_stored(token, ok);
-    case core::IdKind::kBootstrap:
-      return bootstrap_.on_stored(token, ok, now);
-    case core::IdKind::kSweep:
-      return sweep_.on_stored(token, ok);
-    case core::IdKind::kExchangedKey:
-      return anti_entropy_.step(
-          now, [&](sync::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
+    case core::IdKind::kStoreWait:
+      return core_.stores.on_stored(token, ok, now);
     default:
       return;  // The other components never wait for a storage write.
   }
@@ -252,7 +239,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
     core_.hints.end_actor(key);
     if (shown != nullptr) {
       core_.hints.reverted(key, core::hint_mark(key, lost), core::hint_mark(key, *shown));
-      core_.hint_reader.changed(key, *shown);
+      core_.hint_store.changed(key, *shown);
     }
     return;
   }
@@ -276,33 +263,18 @@ void Shard::revert_counts(const KeyRef& key, const State& lost, const State& sho
     return;
   }
   // The head of a collection does not tell what a flush has left of it.
-  core_.replicas.at(key.partition).tree.invalidate();
-  core_.replicas.may_need_tree_rebuild = true;
-  sweep_.recount_keys(key.partition);
+  core_.replicas.invalidate_tree(key.partition);
+  core_.replicas.recount(key.partition);
 }
 
 void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now now) {
   switch (core::TableId::kind_of(token)) {
     case core::IdKind::kLoad:
       return core_.loads.on_loaded(token, status, state, now);
-    case core::IdKind::kHandoff:
-      return hinted_handoff_.on_loaded(token, status, state, now);
     case core::IdKind::kHintRead:
-      return hints_read(token, status, state, now);
+      return core_.hint_store.on_loaded(token, status, state, now);
     default:
       return;  // The other components never load keys directly.
-  }
-}
-
-void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, Now now) {
-  auto done = core_.hint_reader.on_loaded(token, status, state);
-  if (!done.has_value()) {
-    return;
-  }
-  if (core::TableId::kind_of(done->requester) == core::IdKind::kLoad) {
-    core_.loads.on_hints_read(std::move(*done), now);
-  } else {
-    replica_.on_hints_read(done->requester, done->status, done->hints.state);
   }
 }
 
@@ -331,7 +303,7 @@ void Shard::found_corrupt(const KeyRef& key) {
     any_bootstrapping = any_bootstrapping || replica.state == core::ReplicaState::kBootstrapping;
   }
   if (is_mark) {
-    reaper_.round_lookup().note_unknown();
+    round_lookup_.note_unknown();
   }
   // If a replica is bootstrapping, store_loss() overwrites the corrupt RoundMark with a new one,
   // which must not be quarantined.
@@ -367,26 +339,12 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
   core::ScannedRecords::convert(
       core_, entries, /*passes_corrupt=*/false, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
-        pass_range(token, ok && are_readable, converted, done, later);
+        if (core::TableId::kind_of(token) == core::IdKind::kScan) {
+          scanner_.on_range_read(token, ok && are_readable, converted, done, later);
+        } else {
+          replica_.on_range_read(token, ok && are_readable, converted, done);
+        }
       });
-}
-
-void Shard::pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
-                       Now now) {
-  switch (core::TableId::kind_of(token)) {
-    case core::IdKind::kReplica:
-      return replica_.on_range_read(token, ok, entries, done);
-    case core::IdKind::kScan:
-      return scanner_.on_range_read(token, ok, entries, done, now);
-    case core::IdKind::kTreeAnswer:
-      return tree_responder_.on_range_read(token, ok, entries, done);
-    case core::IdKind::kExchange:
-      return anti_entropy_.step(now, [&](sync::Exchanges& exchanges) {
-        exchanges.on_range_read(token, ok, entries, done, now);
-      });
-    default:
-      return;  // The other components never read local ranges.
-  }
 }
 
 void Shard::tick(Now now) {
@@ -400,25 +358,20 @@ void Shard::tick(Now now) {
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
+  sync_.tick(now);
   if (core_.storage.accepts_writes()) {
+    eraser_.tick(now);
     bootstrap_.tick(now);
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
     field_expirer_.tick(now);
     damage_repair_.tick(now);
-    if (!tree_keeper_.is_counting()) {
-      sweep_.tick(now);
-    }
   }
   scrubber_.tick(now);
-  if (tree_keeper_.is_counting() || !sweep_.active()) {
-    tree_keeper_.tick(now);
-  }
-  if (anti_entropy_.active()) {
-    anti_entropy_.tick(now);
-  }
-  resync_.tick(now);
+  tree_keeper_.tick(now);
+  anti_entropy_.tick(now);
   site_repair_.tick(now);
+  round_lookup_.tick(now);
   reaper_.tick(now);
   waits_.tick(now);
   const bool is_ready = core_.topology.has_cluster() && is_ready_to_leave();
@@ -451,7 +404,7 @@ bool Shard::is_sweeping() const {
   const auto is_left_behind = [this](const KeyRef& key) {
     return core_.topology.dead().is_left_behind(key);
   };
-  return sweep_.active() ||
+  return tree_keeper_.is_sweeping() ||
          (core_.topology.has_cluster() && cluster().key_migrations != 0 &&
           (core_.replicas.uncounted() != 0 || leadership_.retains(is_left_behind)));
 }
@@ -464,12 +417,12 @@ bool Shard::is_ready_to_leave() const {
 
 bool Shard::needs_tick() const {
   return leadership_.needs_tick() || core_.relay.needs_tick() || !coordinator_.idle() ||
-         !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() ||
-         sweep_.active() || hinted_handoff_.active() || tree_keeper_.active() ||
-         anti_entropy_.active() || resync_.active() || site_repair_.active() || waits_.active() ||
-         catch_ups_.active() || difference_responder_.active() || core_.page_work.active() ||
-         field_expirer_.active() || scrubber_.active() || damage_repair_.active() ||
-         core_.store.has_keys_to_rewrite() || (core_.topology.has_cluster() && reaper_.active());
+         !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() || sync_.active() ||
+         hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
+         eraser_.active() || site_repair_.active() || waits_.active() || catch_ups_.active() ||
+         difference_responder_.active() || core_.page_work.active() || field_expirer_.active() ||
+         scrubber_.active() || damage_repair_.active() || core_.store.has_keys_to_rewrite() ||
+         reaper_.active() || round_lookup_.active();
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -480,7 +433,6 @@ core::LocalReplica& Shard::note_found(uint16_t partition) {
     replica.state = core::ReplicaState::kHandingOff;
     replica.actor = core_.replicas.new_actor();
     core_.replicas.note_role_change();
-    ownership_handoff_.schedule_scan();
   }
   return replica;
 }
@@ -507,11 +459,11 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
       (status == LoadStatus::kPending &&
        pages::run_blocking(drop_flushed) != pages::PageStatus::kOk)) {
     // The rebuild reads the key again, and quarantines it if it is corrupt.
-    note_found(key.partition).tree.invalidate();
-    core_.replicas.may_need_tree_rebuild = true;
+    note_found(key.partition);
+    core_.replicas.invalidate_tree(key.partition);
   }
   if (current.state.never_written()) {
-    sweep_.add(key.partition);
+    core_.replicas.sweep(key.partition);
     return false;
   }
   core::LocalReplica& replica = note_found(key.partition);
@@ -547,18 +499,10 @@ std::vector<Transfer> Shard::transfers() const {
         (replica.state == core::ReplicaState::kBootstrapped && !replica.catches_up)) {
       continue;
     }
-    Transfer transfer;
-    transfer.partition = partition;
-    transfer.state = replica.catches_up ? core::ReplicaState::kArriving : replica.state;
-    if (const auto* bootstrap = bootstrap_.progress(partition); bootstrap != nullptr) {
-      transfer.source = bootstrap->source;
-      transfer.keys = bootstrap->keys;
-      transfer.bytes = bootstrap->bytes;
-    } else if (const auto* leaving = ownership_handoff_.progress(partition); leaving != nullptr) {
-      transfer.keys = leaving->keys;
-      transfer.bytes = leaving->bytes;
-    }
-    result.push_back(transfer);
+    const sync::SyncProgress made = replica.is_assigned() ? bootstrap_.progress(partition)
+                                                          : ownership_handoff_.progress(partition);
+    result.push_back({partition, replica.catches_up ? core::ReplicaState::kArriving : replica.state,
+                      made.source, made.keys, made.bytes});
   }
   return result;
 }
@@ -588,10 +532,14 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const FetchRange& body) { replica_.on_fetch_range(from, body, now); },
       [&](const TreeFetch& body) {
         body.is_probe ? site_repair_.on_probe(from, body)
-                      : tree_responder_.on_tree_fetch(from, body);
+                      : sync::answer_tree_fetch(sync_, from, body);
       },
-      [&](const KeyDigestsFetch& body) { tree_responder_.on_key_digests_fetch(from, body); },
-      [&](const RoundReply& body) { reaper_.on_reply(from, body, now); },
+      [&](const TreeReply& body) { sync_.on_reply(from, body.id, body, now); },
+      [&](const RoundReply& body) {
+        core::TableId::kind_of(body.id) == core::IdKind::kRoundLookup
+            ? round_lookup_.on_reply(body, now)
+            : reaper_.on_reply(from, body, now);
+      },
       [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
       [&](const Await& body) { waits_.on_await(from, body, now); },
       [&](const RelayReceipt& body) { core_.relay.on_receipt(from, body, now); },
@@ -607,13 +555,8 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
-  if (core::TableId::kind_of(message.id) == core::IdKind::kOwnershipHandoff) {
-    ownership_handoff_.on_ack(from, message);
-  } else if (core::TableId::kind_of(message.id) == core::IdKind::kHandoff) {
-    hinted_handoff_.on_ack(from, message, now);
-  } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
-    anti_entropy_.step(now,
-                       [&](sync::Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
+  if (sync::PartitionSync::has_issued(message.id)) {
+    sync_.on_reply(from, message.id, message, now);
   } else {
     coordinator_.on_ack(from, message, now);
   }
@@ -628,11 +571,8 @@ void Shard::receive_one(NodeId from, const RoundCall& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
-  if (core::TableId::kind_of(message.id) == core::IdKind::kOwnershipHandoff) {
-    ownership_handoff_.on_fetch_reply(from, message, now);
-  } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
-    anti_entropy_.step(
-        now, [&](sync::Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
+  if (sync::PartitionSync::has_issued(message.id)) {
+    sync_.on_reply(from, message.id, message, now);
   } else if (core::TableId::kind_of(message.id) == core::IdKind::kKeyCheck) {
     leadership_.key_checks().on_reply(from, message, now);
   } else {
@@ -674,21 +614,11 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
-  if (core::TableId::kind_of(message.id) == core::IdKind::kBootstrap) {
-    bootstrap_.on_range_reply(from, message, now);
+  if (sync::PartitionSync::has_issued(message.id)) {
+    sync_.on_reply(from, message.id, message, now);
   } else {
     scanner_.on_range_reply(from, message, now);
   }
-}
-
-void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
-  anti_entropy_.step(
-      now, [&](sync::Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
-}
-
-void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
-  anti_entropy_.step(
-      now, [&](sync::Exchanges& exchanges) { exchanges.on_key_digests_reply(from, message, now); });
 }
 
 void Shard::seal() {

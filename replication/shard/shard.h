@@ -18,7 +18,7 @@
 #include "replication/maintenance/damage_repair.h"
 #include "replication/maintenance/field_expirer.h"
 #include "replication/maintenance/reaper.h"
-#include "replication/maintenance/sweep.h"
+#include "replication/maintenance/replica_eraser.h"
 #include "replication/maintenance/tree_keeper.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/cluster.h"
@@ -28,12 +28,10 @@
 #include "replication/ports/scan.h"
 #include "replication/replica/difference_responder.h"
 #include "replication/replica/replica.h"
-#include "replication/replica/tree_responder.h"
 #include "replication/sync/anti_entropy.h"
 #include "replication/sync/bootstrap.h"
 #include "replication/sync/hinted_handoff.h"
 #include "replication/sync/ownership_handoff.h"
-#include "replication/sync/resync.h"
 #include "replication/sync/site_repair.h"
 
 namespace kindred::shard {
@@ -130,7 +128,7 @@ class Shard {
   /// handing off leaderships and hints. Passing false returns the shard to normal service.
   void yield(bool yields = true) {
     core_.yields = yields;
-    hinted_handoff_.on_yield();
+    hinted_handoff_.hurry(/*target=*/0);
     leadership_.on_yield();
   }
   /// Counts the log groups that this shard leads and that have another live replica to succeed it.
@@ -143,7 +141,7 @@ class Shard {
   }
   /// Fetches the writes that this node has missed. A later tick() calls `done`, which must not call
   /// into the shard. Do not call this again before then.
-  void catch_up(std::function<void()> done) { resync_.start(std::move(done)); }
+  void catch_up(std::function<void()> done) { anti_entropy_.resync(std::move(done)); }
   /// Sets whether the cluster clock is synchronised, which is assumed by default (see
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
   /// wrong, and the caller must not submit any.
@@ -334,13 +332,10 @@ class Shard {
   void receive_one(NodeId from, const FetchReply& message, Now now);
   void receive_one(NodeId from, const Forward& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
-  void receive_one(NodeId from, const TreeReply& message, Now now);
-  void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
   void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
-  void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
-                  Now now);
-  void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
+  void exchange_for_leader(uint16_t partition, NodeId peer, Now now,
+                           std::function<void(bool ok)> done);
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
@@ -352,20 +347,20 @@ class Shard {
   replica::DifferenceResponder difference_responder_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
-  sync::ReplicaBootstrap bootstrap_;
-  sync::OwnershipHandoff ownership_handoff_;
-  sync::HintedHandoff hinted_handoff_;
   coordinator::Scanner scanner_;
-  maintenance::Sweep sweep_;
-  maintenance::Scrubber scrubber_{core_};
-  maintenance::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
-  maintenance::TreeKeeper tree_keeper_;
-  replica::TreeResponder tree_responder_;
-  sync::AntiEntropy anti_entropy_;
-  sync::Resync resync_{core_, anti_entropy_};
+  sync::PartitionSync sync_{core_, replica_, catch_ups_};
+  sync::ReplicaBootstrap bootstrap_{sync_};
+  sync::OwnershipHandoff ownership_handoff_{sync_};
+  sync::HintedHandoff hinted_handoff_{sync_};
+  sync::AntiEntropy anti_entropy_{sync_};
   sync::SiteRepair site_repair_{
-      core_, anti_entropy_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
-  maintenance::Reaper reaper_;
+      sync_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
+  maintenance::Scrubber scrubber_{core_};
+  maintenance::TreeKeeper tree_keeper_{core_, scrubber_};
+  maintenance::DamageRepair damage_repair_{core_, catch_ups_, leadership_};
+  maintenance::ReplicaEraser eraser_{core_, coordinator_};
+  maintenance::Reaper reaper_{core_};
+  maintenance::RoundLookup round_lookup_{core_};
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
   maintenance::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};

@@ -1,166 +1,172 @@
 #include "replication/sync/anti_entropy.h"
 
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <utility>
+#include <vector>
+
 #include "replication/base/assert.h"
 
 namespace kindred::sync {
 
 namespace {
 
-// The limit on concurrent anti-entropy exchanges per shard. It is high because most only compare
-// root hashes; deeper comparisons have a separate limit.
-constexpr size_t kExchangesMax = 256;
+constexpr uint32_t kResyncFailuresMax = 10;
+constexpr uint64_t kResyncRetryUs = 500'000;
 
 }  // namespace
 
-/// Returns whether this node initiates the exchange with `peer`, so that each pair is compared once
-/// per cycle. The role alternates by partition and cycle, because only the initiator sees the
-/// result.
-bool AntiEntropy::is_initiator(uint16_t partition, NodeId peer) const {
-  return (core_.self < peer) == ((partition + cycles_) % 2 == 0);
+/// Runs an exchange for each pair, and passes the sum of their results and `report` to `done`.
+void AntiEntropy::exchange_all(const Pairs& pairs, Reason reason, RepairReport report,
+                               std::function<void(const RepairReport& sum, Now now)> done,
+                               Now now) {
+  if (pairs.empty()) {
+    return done(report, now);
+  }
+  const auto add = [sum = std::make_shared<RepairReport>(report),
+                    left = std::make_shared<size_t>(pairs.size()),
+                    done](const SyncResult& result, Now later) {
+    sum->ok = sum->ok && result.ok;
+    sum->exchanges += result.ok ? 1 : 0;
+    sum->keys_compared += result.keys_compared;
+    sum->keys_repaired += result.keys_repaired;
+    sum->bytes += result.bytes;
+    if (--*left == 0) {
+      done(*sum, later);
+    }
+  };
+  for (const auto& [partition, peer] : pairs) {
+    sync_.exchange(partition, peer, reason, add, now);
+  }
 }
 
 void AntiEntropy::start_cycle(Now now) {
   if (!core_.topology.has_cluster() || core_.draining || !core_.storage.accepts_writes()) {
     return;
   }
-  core_.replicas.may_need_tree_rebuild =
-      true;  // Check once per cycle whether the trees need resizing.
-  if (is_cycle_) {
+  // Check once per cycle whether the trees need resizing.
+  core_.replicas.may_need_tree_rebuild = true;
+  if (std::exchange(is_cycle_, true)) {
     return;
   }
-  is_cycle_ = true;
-  has_cycle_failed_ = false;
-  cycle_began_us_ = now.mono_us;
   ++cycles_;
+  Pairs pairs;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
     if (!core_.topology.is_mine(partition) || !core_.replicas.serves(partition)) {
       continue;
     }
     for (const NodeId peer : core_.topology.others_up(partition)) {
-      if (core_.topology.sites().is_local(peer) && is_initiator(partition, peer)) {
-        waiting_.push_back({partition, peer});
+      // One node of each pair initiates the exchange. The role alternates by partition and cycle,
+      // because only the initiator sees the result.
+      const bool is_initiator = (core_.self < peer) == ((partition + cycles_) % 2 == 0);
+      if (core_.topology.sites().is_local(peer) && is_initiator) {
+        pairs.emplace(partition, peer);
       }
     }
   }
-  resume(now);
+  const auto end_cycle = [this, began_us = now.mono_us](const RepairReport& sum, Now later) {
+    is_cycle_ = false;
+    if (sum.ok) {
+      core_.metrics.last_full_cycle_ms = (later.mono_us - began_us) / 1000;
+    }
+  };
+  exchange_all(pairs, Reason::kPeriodic, {.ok = true}, end_cycle, now);
 }
 
 void AntiEntropy::repair(uint16_t partition, RepairToken token, const RepairReport& report,
                          Now now) {
-  Repair asked;
-  asked.done = [this, token](const RepairReport& sum) { core_.ports.reply_repair(token, sum); };
-  asked.begun_before = begun_;
-  const bool serves = core_.topology.has_cluster() && partition < core_.replicas.size() &&
-                      core_.topology.is_mine(partition) && core_.replicas.serves(partition);
-  asked.report = report;
-  asked.report.ok = report.ok && serves;
-  if (serves) {
+  RepairReport begun = report;
+  Pairs pairs;
+  if (core_.topology.has_cluster() && partition < core_.replicas.size() &&
+      core_.topology.is_mine(partition) && core_.replicas.serves(partition)) {
     for (const NodeId peer : core_.topology.owners(partition)) {
-      if (peer != core_.self) {
-        asked.pairs.push_back({partition, peer});
-        waiting_.push_front({partition, peer});
-      }
+      pairs.emplace(partition, peer);
     }
+    pairs.erase({partition, core_.self});
+  } else {
+    begun.ok = false;
   }
-  if (asked.pairs.empty()) {
-    return core_.ports.reply_repair(token, asked.report);
-  }
-  repairs_.emplace(partition, std::move(asked));
-  resume(now);
+  const auto reply = [this, token](const RepairReport& sum, Now) {
+    core_.ports.reply_repair(token, sum);
+  };
+  exchange_all(pairs, Reason::kRequested, begun, reply, now);
 }
 
-void AntiEntropy::exchange(uint16_t partition, NodeId peer, Now now,
-                           std::function<void(bool ok)> done, ExchangeKind kind) {
-  const Pair pair{partition, peer, kind};
-  std::erase(waiting_, pair);
-  waiting_.push_front(pair);
-  if (done) {
-    const auto report = [done = std::move(done)](const RepairReport& result) { done(result.ok); };
-    repairs_.emplace(partition, Repair{report, begun_, {pair}, {.ok = true}});
+void AntiEntropy::resync(std::function<void()> done) {
+  KINDRED_ASSERT(!active(), "A shard catches up only once at a time.");
+  resynced_ = std::move(done);
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    if (const auto partition = static_cast<uint16_t>(p); core_.replicas.serves(partition)) {
+      resyncs_.try_emplace(partition);
+    }
   }
-  resume(now);
 }
 
 void AntiEntropy::tick(Now now) {
-  exchanges_.tick(now);
-  resume(now);
-}
-
-void AntiEntropy::on_peer_down(NodeId peer, Now now) {
-  exchanges_.on_peer_down(peer);
-  resume(now);
-}
-
-void AntiEntropy::resume(Now now) {
-  for (bool again = true; again;) {
-    for (const ExchangeResult& result : exchanges_.take_ended()) {
-      if (result.kind != ExchangeKind::kProbe) {
-        ++(result.ok ? core_.metrics.exchanges : core_.metrics.failed_exchanges);
-      }
-      core_.metrics.exchanged_keys += result.keys_compared;
-      core_.metrics.exchange_repairs += result.keys_repaired;
-      core_.metrics.exchanged_bytes += result.bytes;
-      end_pair(result);
-    }
-    exchanges_.resume(now);
-    again = exchanges_.has_ended();
-    if (running_.size() >= kExchangesMax) {
-      continue;
-    }
-    // Only one exchange at a time may run for the same partition and peer. After a restart, an
-    // exchange waits until the local tree has been built.
-    const auto pair = std::ranges::find_if(waiting_, [this](const Pair& one) {
-      return core_.replicas.at(one.partition).is_counted && !running_.contains(one);
-    });
-    if (pair != waiting_.end()) {
-      const Pair next = *pair;
-      waiting_.erase(pair);
-      running_.emplace(next, ++begun_);
-      if (!exchanges_.start(next.partition, next.peer, next.kind, now)) {
-        end_pair({.partition = next.partition,
-                  .peer = next.peer,
-                  .ok = next.kind == ExchangeKind::kProbe,
-                  .kind = next.kind});
-      }
-      again = true;
-    }
+  for (auto at = resyncs_.begin(); at != resyncs_.end();) {
+    at = advance(at->first, at->second, now) ? resyncs_.erase(at) : std::next(at);
   }
-  const auto is_local = [this](const auto& entry) {
-    return core_.topology.sites().is_local(entry.first.peer);
+  if (active() && resyncs_.empty()) {
+    std::exchange(resynced_, nullptr)();
+  }
+}
+
+/// Returns the next replica to compare with, or 0 if no more are needed or available.
+NodeId AntiEntropy::next_peer(uint16_t partition, const Resync& progress) const {
+  const core::Topology& topology = core_.topology;
+  const uint8_t sources = core::bootstrap_sources_needed(
+      topology.quorum_of_any(), static_cast<uint8_t>(topology.cluster().max_replicas_of(partition)),
+      topology.replica_count_of(partition), /*is_member=*/false);
+  std::vector<NodeId> peers(topology.others_up(partition).begin(),
+                            topology.others_up(partition).end());
+  // A write with a local quorum may exist only in this site, so all of its replicas come first.
+  const auto is_local_source = [&](NodeId node) {
+    return topology.sites().is_local(node) && !progress.compared.contains(node);
   };
-  if (is_cycle_ && waiting_.empty() && std::ranges::none_of(running_, is_local)) {
-    is_cycle_ = false;
-    if (!has_cycle_failed_) {
-      core_.metrics.last_full_cycle_ms = (now.mono_us - cycle_began_us_) / 1000;
+  const bool needs_local =
+      topology.sites().has_remote() && std::ranges::any_of(peers, is_local_source);
+  if (needs_local) {
+    std::erase_if(peers, std::not_fn(is_local_source));
+  }
+  // The local replica is one of the sources, because it has kept all that it acknowledged.
+  if ((progress.compared.size() + 1 >= sources && !needs_local) ||
+      progress.failures >= kResyncFailuresMax) {
+    return 0;
+  }
+  for (size_t i = 0; i < peers.size(); ++i) {
+    if (const NodeId peer = peers[(progress.failures + i) % peers.size()];
+        !progress.compared.contains(peer)) {
+      return peer;
     }
   }
+  return 0;
 }
 
-void AntiEntropy::end_pair(const ExchangeResult& result) {
-  const Pair pair{result.partition, result.peer, result.kind};
-  const auto ended = running_.extract(pair);
-  KINDRED_ASSERT(!ended.empty(), "Only a running exchange can finish.");
-  has_cycle_failed_ = has_cycle_failed_ || (!result.ok && result.kind != ExchangeKind::kProbe);
-  const auto [first, behind] = repairs_.equal_range(pair.partition);
-  for (auto asked = first; asked != behind;) {
-    Repair& repair = asked->second;
-    if (ended.mapped() <= repair.begun_before || std::erase(repair.pairs, pair) == 0) {
-      ++asked;
-      continue;
-    }
-    repair.report.ok = repair.report.ok && result.ok;
-    repair.report.exchanges += result.ok ? 1 : 0;
-    repair.report.keys_compared += result.keys_compared;
-    repair.report.keys_repaired += result.keys_repaired;
-    repair.report.bytes += result.bytes;
-    if (!repair.pairs.empty()) {
-      ++asked;
-      continue;
-    }
-    repair.done(repair.report);
-    asked = repairs_.erase(asked);
+/// Starts the partition's next exchange if it is due. Returns true if the partition is finished.
+bool AntiEntropy::advance(uint16_t partition, Resync& progress, Now now) {
+  if (progress.is_running) {
+    return false;
   }
+  const NodeId peer = next_peer(partition, progress);
+  if (peer == 0 || !core_.replicas.serves(partition) || !core_.storage.accepts_writes()) {
+    return true;
+  }
+  if (now.mono_us >= progress.retry_us && core_.replicas.at(partition).tree.is_exact()) {
+    progress.is_running = true;
+    progress.retry_us = now.mono_us + kResyncRetryUs;
+    const auto done = [&progress, peer](const SyncResult& result, Now) {
+      progress.is_running = false;
+      if (result.ok) {
+        progress.compared.insert(peer);
+      } else {
+        ++progress.failures;
+      }
+    };
+    sync_.exchange(partition, peer, Reason::kRequested, done, now);
+  }
+  return false;
 }
 
 }  // namespace kindred::sync

@@ -1,75 +1,55 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
-#include <vector>
+#include <set>
+#include <utility>
 
-#include "replication/core/shard_core.h"
-#include "replication/sync/exchange.h"
+#include "replication/sync/partition_sync.h"
 
 namespace kindred::sync {
 
-/// Schedules anti-entropy exchanges. Each cycle compares every pair of a partition's replicas in
-/// this site once, with limited concurrency. SiteRepair requests those between sites.
-/// Explicit repair requests run first.
+/// Requests the exchanges that compare whole replicas: periodically, for an operator, and when the
+/// node catches up. SiteRepair requests the periodic ones between sites.
 class AntiEntropy {
  public:
-  AntiEntropy(core::ShardCore& core, replica::CatchUps& catch_ups)
-      : core_(core), exchanges_(core, catch_ups) {}
+  explicit AntiEntropy(PartitionSync& transfers) : sync_(transfers), core_(transfers.core()) {}
 
-  /// Starts a cycle, unless the previous one is still running.
+  /// Compares every pair of a partition's replicas in this site once, unless the previous cycle is
+  /// still running.
   void start_cycle(Now now);
   /// Implements Shard::repair() by comparing the partition with all its other replicas.
   /// The results are added to `report`.
   void repair(uint16_t partition, RepairToken token, const RepairReport& report, Now now);
-  /// Runs one exchange as soon as possible. `done` may be empty, and may be called within this
-  /// call.
-  void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done,
-                ExchangeKind kind = ExchangeKind::kNormal);
+  /// Implements Shard::catch_up(), which fetches the writes that the shard missed while its node
+  /// was stopped or cut off. It compares each replica with N-W others, which together with the
+  /// replica hold every acknowledged write. A partition whose other replicas are down or keep
+  /// refusing is left to the cycles, so that it cannot keep the node out of service.
+  void resync(std::function<void()> done);
   void tick(Now now);
-  void on_peer_down(NodeId peer, Now now);
-  bool active() const {
-    return exchanges_.running() > 0 || exchanges_.has_ended() || !waiting_.empty();
-  }
-
-  /// Invokes `call` on the Exchanges object, and then handles the exchanges that finished.
-  template <typename Step>
-  void step(Now now, Step call) {
-    call(exchanges_);
-    resume(now);
-  }
+  bool active() const { return resynced_ != nullptr; }
 
  private:
-  struct Pair {
-    uint16_t partition = 0;
-    NodeId peer = 0;
-    ExchangeKind kind = ExchangeKind::kNormal;
-    friend auto operator<=>(const Pair&, const Pair&) = default;
+  struct Resync {
+    std::set<NodeId> compared;
+    uint32_t failures = 0;
+    uint64_t retry_us = 0;
+    bool is_running = false;
   };
-  struct Repair {
-    std::function<void(const RepairReport&)> done;
-    /// Exchanges up to this sequence number started before the request and do not count.
-    uint64_t begun_before = 0;
-    std::vector<Pair> pairs;  // The exchanges that have not finished.
-    RepairReport report;
-  };
+  using Pairs = std::set<std::pair<uint16_t, NodeId>>;  // Partitions and peers.
 
-  bool is_initiator(uint16_t partition, NodeId peer) const;
-  void resume(Now now);
-  void end_pair(const ExchangeResult& result);
+  void exchange_all(const Pairs& pairs, Reason reason, RepairReport report,
+                    std::function<void(const RepairReport& sum, Now now)> done, Now now);
+  NodeId next_peer(uint16_t partition, const Resync& progress) const;
+  [[nodiscard]] bool advance(uint16_t partition, Resync& progress, Now now);
 
+  PartitionSync& sync_;
   core::ShardCore& core_;
-  Exchanges exchanges_;
-  std::deque<Pair> waiting_;
-  std::map<Pair, uint64_t> running_;  // The sequence number of each running exchange.
-  uint64_t begun_ = 0;
-  std::multimap<uint16_t, Repair> repairs_;  // Keyed by partition.
   bool is_cycle_ = false;
-  bool has_cycle_failed_ = false;  // Whether an exchange in this cycle failed.
-  uint64_t cycle_began_us_ = 0;
   uint64_t cycles_ = 0;
+  std::map<uint16_t, Resync> resyncs_;
+  std::function<void()> resynced_;
 };
 
 }  // namespace kindred::sync

@@ -1,101 +1,45 @@
 #pragma once
 
-#include <boost/container/small_vector.hpp>
 #include <cstdint>
 #include <map>
-#include <span>
+#include <memory>
+#include <set>
 
-#include "replication/coordinator/coordinator.h"
-#include "replication/core/op_table.h"
-#include "replication/core/shard_core.h"
-#include "replication/core/store/partition_scanner.h"
-#include "replication/ports/key_holder.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/sync/exchange.h"
+#include "replication/sync/partition_sync.h"
 
 namespace kindred::sync {
 
-/// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
-/// assigned to this node. It scans a few partitions at a time in batches (pages), compares each
-/// key's digest with every current replica, and sends the full state if they differ. A batch is
-/// done when all replicas have it. A failed batch is retried, and a change of the partition's
-/// replicas restarts the scan.
+/// Ownership handoff: gives the keys of the local replicas that are no longer assigned to this node
+/// to each current replica in turn. Once all of them have confirmed every key under one
+/// configuration of the partition, it lets the maintenance::ReplicaEraser erase the local one.
 class OwnershipHandoff {
  public:
-  /// `coordinator` must outlive this object.
-  OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
-                   const coordinator::Coordinator& coordinator);
+  explicit OwnershipHandoff(PartitionSync& transfers) : sync_(transfers), core_(transfers.core()) {}
 
-  /// The progress of a handoff. progress() returns null if the partition has none running.
-  struct Progress {
-    uint64_t keys = 0;
-    uint64_t bytes = 0;
-  };
-  const Progress* progress(uint16_t partition) const;
-
+  SyncProgress progress(uint16_t partition) const;
   void tick(Now now);
-  void on_fetch_reply(NodeId from, const FetchReply& reply, Now now);
-  void on_ack(NodeId from, const ReplicateAck& ack);
-  void on_peer_down(NodeId peer);
-  void on_new_cluster();
   /// Returns whether any handoff is pending, including those waiting for a replica to come up.
-  bool active() const { return !handoffs_.empty() || pending_scan_; }
-  /// Schedules a search for replicas to hand off, such as those found at startup.
-  void schedule_scan() { pending_scan_ = true; }
+  bool active() const { return !handoffs_.empty() || seen_roles_ != core_.replicas.role_changes(); }
 
  private:
-  /// The handoff state of one partition.
   struct Handoff {
     Epoch epoch = 0;
-    bool erases = false;  // Whether the transfer is complete and local records are being erased.
-    KeyCursor cursor;     // All keys up to this position are done.
-    core::PartitionScanner scanner;
-    Rounds rounds;  // The tombstone cleanup progress when the batch of records was requested.
-    bool has_page = false;
-    bool page_failed = false;
-    bool page_is_last = false;
-    size_t items_left = 0;  // The number of unconfirmed keys in the batch of records.
-    uint64_t next_page_us = 0;
-    uint64_t page_deadline_us = 0;
-    Progress progress;
-  };
-  /// A key that is being transferred to the current replicas.
-  struct Item {
-    uint64_t id = 0;
-    uint16_t partition = 0;
-    KeyHolder key;
-    Value record;   // The key's encoded state, kept after the batch's buffer is released.
-    Rounds rounds;  // The tombstone cleanup progress when the key was read.
-    Digest digest = 0;
-    /// The replicas that have not confirmed the key yet.
-    boost::container::small_vector<NodeId, 4> waiting;
-    void reset() {
-      record = Value();
-      waiting.clear();
-    }
+    std::set<NodeId> confirmed = {};  // The replicas that have all keys.
+    NodeId receiver = 0;
+    KeyCursor cursor = {};  // `receiver` has all keys up to this position.
+    std::shared_ptr<Exchange> running = {};
+    uint64_t retry_us = 0;
+    SyncProgress progress = {};  // The work of the exchanges that have ended.
   };
 
-  size_t handoffs_max() const;
-  void start_pending_handoffs();
+  bool needs_handoff(uint16_t partition) const;
   void resume(uint16_t partition, Handoff& handoff, Now now);
-  void read_page(uint16_t partition, Handoff& handoff, Now now);
-  void on_page(uint16_t partition, const core::ScannedPage& page, Now now);
-  void hand_over(Handoff& handoff, const core::VisitedKey& key);
-  bool erase(const core::VisitedKey& key, Now now);
-  void confirm_key(Item& item, NodeId holder);
-  void fail_page(uint16_t partition);
-  void drop_items(uint16_t partition);
-  void page_done(uint16_t partition, Handoff& handoff);
-  bool is_transferring(uint16_t partition, Now now);
-  void rewind(uint16_t partition, Handoff& handoff);
-  bool holders_are_up(uint16_t partition) const;
-  void end(uint16_t partition);
 
+  PartitionSync& sync_;
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
-  const coordinator::Coordinator& coordinator_;
-  core::OpTable<Item> items_;
   std::map<uint16_t, Handoff> handoffs_;
-  bool pending_scan_ = false;
+  uint64_t seen_roles_ = 0;  // The LocalReplicas::role_changes() at the last search for handoffs.
 };
 
 }  // namespace kindred::sync

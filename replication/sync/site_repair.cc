@@ -102,6 +102,7 @@ void SiteRepair::on_liveness_changed(NodeId peer, Now now) {
     core_.budget.start_slowly();
     site_returned_us_ = now.mono_us;
     postpones_until_us_ = now.mono_us + kPostponeUs;
+    sync_.postpone_remote_leaders(true);
   }
   has_seen_outage_ |= !core_.topology.sites().is_local(peer) && !core_.topology.is_up(peer);
   const bool is_local_failure =
@@ -129,15 +130,8 @@ void SiteRepair::on_probe(NodeId from, const TreeFetch& probe) {
   core_.ports.send(from, reply);
 }
 
-void SiteRepair::exchange(uint16_t partition, NodeId peer, Now now,
-                          std::function<void(bool ok)> done) {
-  if (postpones_until_us_ == 0 || core_.topology.sites().is_local(peer)) {
-    anti_entropy_.exchange(partition, peer, now, std::move(done));
-  } else if (done || !postponed_.contains({partition, peer})) {
-    postponed_.emplace(std::pair(partition, peer), std::move(done));
-  }
-}
-
+/// After an outage, the leaders' exchanges across the WAN are postponed until the repair has
+/// finished, because they would transfer the same keys again.
 void SiteRepair::resume_postponed(Now now) {
   if (postpones_until_us_ == 0) {
     return;
@@ -149,9 +143,7 @@ void SiteRepair::resume_postponed(Now now) {
     postpones_until_us_ = now.mono_us + kPostponeUs;
   } else if (now.mono_us >= postpones_until_us_) {
     postpones_until_us_ = 0;
-    for (auto& [pair, done] : std::exchange(postponed_, {})) {
-      anti_entropy_.exchange(pair.first, pair.second, now, std::move(done));
-    }
+    sync_.postpone_remote_leaders(false);
   }
 }
 
@@ -180,7 +172,7 @@ void SiteRepair::collect_repairs(Now now) {
 void SiteRepair::spread_repairs(Now now) {
   for (auto at = to_spread_.begin(); at != to_spread_.end();) {
     const auto pair = at->first;
-    if (now.mono_us < at->second || spreading_.contains(pair)) {
+    if (now.mono_us < at->second) {
       ++at;
       continue;
     }
@@ -190,14 +182,12 @@ void SiteRepair::spread_repairs(Now now) {
         !core_.topology.cluster().holds(partition, peer)) {
       continue;
     }
-    spreading_.insert(pair);
-    const auto done = [this, pair](bool ok) {
-      spreading_.erase(pair);
-      if (!ok) {
-        to_spread_.try_emplace(pair, polled_us_ + kJobDelayUs);
+    const auto done = [this, pair](const SyncResult& result, Now later) {
+      if (!result.ok) {
+        to_spread_.try_emplace(pair, later.mono_us + kJobDelayUs);
       }
     };
-    anti_entropy_.exchange(partition, peer, now, done, ExchangeKind::kBulk);
+    sync_.exchange(partition, peer, Reason::kOutage, done, now);
   }
 }
 
@@ -286,18 +276,18 @@ std::vector<SiteRepair::Step> SiteRepair::plan(uint16_t partition, const Job& jo
   const std::vector<NodeId> local = live_replicas(partition, site_of(core_.self));
   KINDRED_ASSERT(!local.empty(), "Only a replica of the partition repairs it.");
   if (job.is_required && local.front() != core_.self) {
-    return {{local.front(), ExchangeKind::kProbe},
-            {local.front(), ExchangeKind::kBulk},
-            {remote, ExchangeKind::kBulk}};
+    return {{local.front(), Reason::kProbe},
+            {local.front(), Reason::kOutage},
+            {remote, Reason::kOutage}};
   }
   std::vector<Step> steps;
   for (const NodeId peer : core_.topology.others_up(partition)) {
-    steps.push_back({peer, ExchangeKind::kProbe});
+    steps.push_back({peer, Reason::kProbe});
   }
   for (size_t i = 1; job.is_required && i < local.size(); ++i) {
-    steps.push_back({local[i], ExchangeKind::kBulk});
+    steps.push_back({local[i], Reason::kOutage});
   }
-  steps.push_back({remote, job.is_required ? ExchangeKind::kBulk : ExchangeKind::kNormal});
+  steps.push_back({remote, job.is_required ? Reason::kOutage : Reason::kPeriodic});
   return steps;
 }
 
@@ -318,15 +308,17 @@ void SiteRepair::start_step(uint16_t partition, Job& job, Now now) {
   job.is_running = true;
   ++running_;
   const Step step = job.steps.front();
-  anti_entropy_.exchange(
-      partition, step.peer, now, [this, &job](bool ok) { finish_step(job, ok); }, step.kind);
+  sync_.exchange(partition, step.peer, step.reason,
+                 std::bind_front(&SiteRepair::finish_step, this, std::ref(job)), now);
 }
 
-void SiteRepair::finish_step(Job& job, bool ok) {
+void SiteRepair::finish_step(Job& job, const SyncResult& result, Now now) {
+  const bool ok = result.ok;
   job.is_running = false;
   --running_;
-  if (!ok && job.steps.front().kind == ExchangeKind::kProbe && polled_us_ < job.waits_until_us) {
-    job.next_us = polled_us_ + kJobRetryUs;
+  // A peer that cannot answer a probe is no reason to wait.
+  if (result.is_peer_busy && now.mono_us < job.waits_until_us) {
+    job.next_us = now.mono_us + kJobRetryUs;
     return;
   }
   job.steps.erase(job.steps.begin());
@@ -340,7 +332,7 @@ void SiteRepair::finish_step(Job& job, bool ok) {
   job.failures = ok ? 0 : job.failures + 1;
   // A few failures are normal, because a peer rebuilds its Merkle tree when its replica grows.
   job.has_priority = job.has_priority && !ok && job.failures <= 3;
-  job.next_us = polled_us_ + std::min(kJobDelayUs + job.failures * kJobRetryUs, kJobRetryMaxUs);
+  job.next_us = now.mono_us + std::min(kJobDelayUs + job.failures * kJobRetryUs, kJobRetryMaxUs);
 }
 
 /// Stores the time of the partition's oldest missed write, so that the lag survives a restart.

@@ -3,13 +3,11 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "replication/core/shard_core.h"
-#include "replication/sync/anti_entropy.h"
+#include "replication/sync/partition_sync.h"
 
 namespace kindred::sync {
 
@@ -21,8 +19,8 @@ class SiteRepair {
   /// Returns true if this node is still sending hints or large writes of a partition over the WAN.
   using IsSending = std::function<bool(uint16_t partition)>;
 
-  SiteRepair(core::ShardCore& core, AntiEntropy& anti_entropy, IsSending is_sending)
-      : core_(core), anti_entropy_(anti_entropy), is_sending_(std::move(is_sending)) {}
+  SiteRepair(PartitionSync& transfers, IsSending is_sending)
+      : sync_(transfers), core_(transfers.core()), is_sending_(std::move(is_sending)) {}
 
   /// Schedules the periodic comparisons that fall to this node in this cycle.
   void start_cycle();
@@ -32,9 +30,6 @@ class SiteRepair {
   void on_liveness_changed(NodeId peer, Now now);
   /// Tells another replica whether it should postpone its exchange.
   void on_probe(NodeId from, const TreeFetch& probe);
-  /// Like AntiEntropy::exchange(). After an outage, an exchange across the WAN is postponed until
-  /// the repair has finished, because it would transfer the same keys again.
-  void exchange(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)> done);
   void tick(Now now);
   bool active() const {
     return !jobs_.empty() || postpones_until_us_ != 0 || !core_.missed_writes.empty() ||
@@ -49,7 +44,7 @@ class SiteRepair {
  private:
   struct Step {
     NodeId peer = 0;
-    ExchangeKind kind = ExchangeKind::kProbe;
+    Reason reason = Reason::kProbe;
   };
   /// The comparison of one partition with one remote site.
   struct Job {
@@ -84,25 +79,22 @@ class SiteRepair {
   std::vector<Step> plan(uint16_t partition, const Job& job, NodeId remote) const;
   bool must_wait(uint16_t partition, const Job& job, Now now) const;
   void start_step(uint16_t partition, Job& job, Now now);
-  void finish_step(Job& job, bool ok);
+  void finish_step(Job& job, const SyncResult& result, Now now);
   void save_lag(uint16_t partition);
   void resume_postponed(Now now);
 
+  PartitionSync& sync_;
   core::ShardCore& core_;
-  AntiEntropy& anti_entropy_;
   const IsSending is_sending_;
   std::map<JobId, Job> jobs_;
   /// When to pass a repair from another site on, by partition and peer in this site.
   std::map<std::pair<uint16_t, NodeId>, uint64_t> to_spread_;
-  std::set<std::pair<uint16_t, NodeId>> spreading_;  // The exchanges that are doing so.
   size_t running_ = 0;
   uint64_t cycles_ = 0;
   uint64_t polled_us_ = 0;
   bool has_seen_outage_ = false;
   uint64_t site_returned_us_ = 0;
   uint64_t postpones_until_us_ = 0;  // The value is 0 if exchanges are not being postponed.
-  /// The callbacks of the postponed exchanges, by partition and peer.
-  std::multimap<std::pair<uint16_t, NodeId>, std::function<void(bool ok)>> postponed_;
 };
 
 }  // namespace kindred::sync

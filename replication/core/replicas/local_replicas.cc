@@ -1,8 +1,6 @@
 #include "replication/core/replicas/local_replicas.h"
 
 #include <algorithm>
-#include <string_view>
-#include <tuple>
 
 namespace kindred::core {
 
@@ -29,24 +27,14 @@ bool has_to_catch_up(const Topology& topology, uint16_t partition) {
          std::ranges::find(list, self) != list.end();
 }
 
+void add_live_data(LocalReplica& replica, uint64_t now_ms, LiveData* sum) {
+  replica.count.for_each([&](DatabaseId, LiveCount& count) {
+    sum->keys += count.live(now_ms);
+    sum->bytes += count.live_bytes(now_ms);
+  });
+}
+
 }  // namespace
-
-bool SweepProgress::is_ahead(const KeyRef& other) const {
-  // Compare keys in the storage engine's order.
-  return !has_begun || std::tuple(slot, hash, key.size(), std::string_view(key)) <
-                           std::tuple(other.slot, other.hash, other.key.size(), other.key);
-}
-
-void SweepProgress::advance_to(const KeyRef& last) {
-  has_begun = true;
-  slot = last.slot;
-  hash = last.hash;
-  key.assign(last.key);
-}
-
-bool SweepProgress::note_written(const KeyRef& other) {
-  return is_ahead(other) && written.insert(other.hash).second;
-}
 
 void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                                 uint64_t now_ms) {
@@ -56,16 +44,54 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
   // never counted and must not be subtracted.
   const DatabaseId database = database_of(key.key);
   const bool is_uncounted = is_first && has_database(replica.sweep->recounted_databases, database);
-  if (replica.is_counted) {
+  if (replica.is_counted || replica.sweep) {
     replica.count.of(database).change(key.key, is_uncounted ? KeyStats() : before, after, now_ms);
-  } else if (replica.first_count) {
-    const bool is_unread = replica.first_count->note_written(key);
-    replica.count.of(database).change(key.key, is_unread ? KeyStats() : before, after, now_ms);
   }
   size_ranking_.note(key, after, now_ms);
   if (before.digest != after.digest) {
     replica.changed_ms = now_ms;
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
+  }
+}
+
+void LocalReplicas::invalidate_tree(uint16_t partition) {
+  at(partition).tree.invalidate();
+  may_need_tree_rebuild = true;
+}
+
+void LocalReplicas::sweep(uint16_t partition) {
+  // The first count of a replica finds the obsolete records itself.
+  if (LocalReplica& replica = at(partition); !replica.sweep && replica.is_counted) {
+    replica.sweep.emplace();
+    replica.tree.abandon_build();
+    may_need_tree_rebuild = true;
+  }
+}
+
+void LocalReplicas::recount(uint16_t partition, DatabaseSet databases, DatabaseSet empty) {
+  LocalReplica& replica = at(partition);
+  replica.count.reset(databases);
+  replica.sweep.reset();
+  // A scan in progress has passed keys, or requested a page, that this sweep knows nothing about.
+  replica.tree.abandon_build();
+  may_need_tree_rebuild = true;
+  if (replica.state != ReplicaState::kNone) {
+    replica.sweep = SweepProgress{databases, empty};
+  }
+}
+
+void LocalReplicas::sweep_all(DatabaseSet databases, DatabaseSet flushed, uint64_t now_ms) {
+  for (uint32_t p = 0; p < size(); ++p) {
+    LocalReplica& replica = replicas_[p];
+    // Also restart any recount that an earlier sweep left unfinished.
+    const DatabaseSet unfinished =
+        replica.sweep ? replica.sweep->recounted_databases : DatabaseSet();
+    DatabaseSet empty = replica.sweep ? replica.sweep->empty_databases : DatabaseSet();
+    replica.count.for_each([&](DatabaseId database, LiveCount& count) {
+      empty[database] = empty[database] && count.live(now_ms) == 0;
+    });
+    recount(static_cast<uint16_t>(p), replica.is_counted ? databases | unfinished : kAllDatabases,
+            empty | flushed);
   }
 }
 
@@ -77,10 +103,7 @@ LiveData LocalReplicas::live_data(uint64_t now_ms) {
   LiveData sum;
   for (LocalReplica& replica : replicas_) {
     if (replica.is_assigned()) {
-      replica.count.for_each([&](DatabaseId, LiveCount& count) {
-        sum.keys += count.live(now_ms);
-        sum.bytes += count.live_bytes(now_ms);
-      });
+      add_live_data(replica, now_ms, &sum);
     }
   }
   return sum;
@@ -92,10 +115,7 @@ std::optional<LiveData> LocalReplicas::live_data_of(uint16_t partition, uint64_t
     return std::nullopt;
   }
   LiveData sum;
-  replica.count.for_each([&](DatabaseId, LiveCount& count) {
-    sum.keys += count.live(now_ms);
-    sum.bytes += count.live_bytes(now_ms);
-  });
+  add_live_data(replica, now_ms, &sum);
   return sum;
 }
 
@@ -137,6 +157,7 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
   note_role_change();
   const bool is_new_epoch = topology_.epoch(partition) != epoch_before;
   const bool was_held = replica.is_assigned();
+  replica.handed_off_in = is_new_epoch ? std::nullopt : replica.handed_off_in;
   if (!cluster.holds(partition, topology_.self())) {
     replica.state = was_held ? ReplicaState::kHandingOff : before;
   } else {
@@ -177,7 +198,6 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
 /// Records whether the replica knows the partition's latest tombstone cleanup round. A replica that
 /// a move has just created does not, and must ask a peer.
 void LocalReplicas::note_round_known(LocalReplica& replica, bool is_first, ReplicaState before) {
-  has_replica_to_empty = has_replica_to_empty || replica.missed_round != 0;
   if (replica.state == ReplicaState::kNone || replica.state == before) {
     return;
   }
@@ -208,12 +228,10 @@ void LocalReplicas::retire_actor(uint16_t partition) {
   note_role_change();
   for (uint32_t p = topology_.partitions().first_layer(partition); p < size();
        p += topology_.partitions().slot_partitions()) {
-    LocalReplica& replica = at(static_cast<uint16_t>(p));
-    replica.actor = new_actor();
+    replicas_[p].actor = new_actor();
     // After a failed write or a lost record, the Merkle tree may no longer match storage.
-    replica.tree.invalidate();
+    invalidate_tree(static_cast<uint16_t>(p));
   }
-  may_need_tree_rebuild = true;
 }
 
 void LocalReplicas::split(uint16_t partition, uint16_t around) {
@@ -239,7 +257,6 @@ void LocalReplicas::lose_writes(uint16_t partition) {
       (topology_.replica_count_of(partition) > 1 || topology_.is_moving(partition))) {
     replica.state = ReplicaState::kBootstrapping;
     replica.catches_up = false;
-    has_new_bootstrap = true;
     ports_.replicas_changed();
   }
 }

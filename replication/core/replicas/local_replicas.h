@@ -5,7 +5,6 @@
 #include <numeric>
 #include <optional>
 #include <span>
-#include <string>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -17,6 +16,8 @@
 #include "replication/core/store/key_changes.h"
 #include "replication/core/store/size_ranking.h"
 #include "replication/core/topology.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/ports/key_holder.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
@@ -48,17 +49,16 @@ struct SweepProgress {
   DatabaseSet recounted_databases = {};
   /// Those of them that were empty at that point. The counts of the others are too low.
   DatabaseSet empty_databases = {};
-  bool has_begun = false;
-  uint16_t slot = 0;  // `slot`, `hash` and `key` identify the last record that was swept.
-  uint64_t hash = 0;
-  std::string key;
-  std::unordered_set<uint64_t> written;
+  std::optional<KeyHolder> last = {};  // The last record that was swept.
+  std::unordered_set<uint64_t> written = {};
+  bool must_repeat = false;  // True if an obsolete record could not be erased.
 
-  bool is_ahead(const KeyRef& other) const;
-  void advance_to(const KeyRef& last);
+  bool is_ahead(const KeyRef& other) const { return !last || is_stored_before(last->ref(), other); }
   /// Records a write. Returns true if the sweep has not reached the key and this is its first write
   /// since the sweep started.
-  bool note_written(const KeyRef& other);
+  bool note_written(const KeyRef& other) {
+    return is_ahead(other) && written.insert(other.hash).second;
+  }
 };
 
 /// This node's progress in a partition's reap rounds, in which the replicas agree to remove
@@ -100,8 +100,6 @@ struct alignas(64) LocalReplica {
   std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
   ReplicaKeyCounts count;
   ReplicaTree tree;
-  /// The progress of the scan that will set `is_counted`, once that scan has begun.
-  std::optional<SweepProgress> first_count;
   RoundMark saved_mark;  // The value of `mark` that was last passed to the storage engine.
   /// If false, the replica must learn the current tombstone cleanup round from a peer before it
   /// accepts data.
@@ -109,6 +107,9 @@ struct alignas(64) LocalReplica {
   /// The tombstone cleanup round that the replica missed, or 0. If set, the replica may hold
   /// deleted data and is being emptied.
   Round missed_round = 0;
+  /// The epoch whose replicas have all confirmed the keys of this former replica. It may be erased
+  /// for as long as that epoch lasts.
+  std::optional<Epoch> handed_off_in;
   /// The sorted key hashes and digests of the states that the last tombstone cleanup round removed.
   std::vector<std::pair<uint64_t, Digest>> reaped;
   /// Tombstone cleanup is postponed until this time, because it would restart a long transfer of a
@@ -202,6 +203,19 @@ class LocalReplicas {
   /// split.
   void split(uint16_t partition, uint16_t around);
 
+  // The next functions request scans by the maintenance::TreeKeeper.
+
+  /// Rebuilds a Merkle tree that may no longer match the replica's records.
+  void invalidate_tree(uint16_t partition);
+  /// Sweeps a replica that was found to hold obsolete records, without recounting it.
+  void sweep(uint16_t partition);
+  /// Sweeps and recounts a replica whose count was wrong or whose keys partly moved to another
+  /// partition.
+  void recount(uint16_t partition) { recount(partition, kAllDatabases, {}); }
+  /// Sweeps all replicas after a flush or a key migration, and recounts the keys of `databases`.
+  /// `flushed` holds those of them that have just been emptied.
+  void sweep_all(DatabaseSet databases, DatabaseSet flushed, uint64_t now_ms);
+
   /// Returns a random writer id for this node.
   ActorId new_actor() { return make_actor(topology_.self(), ports_.random()); }
   /// Called after a possible data loss. Gives new writer ids (actors) to all local replicas that
@@ -218,19 +232,25 @@ class LocalReplicas {
   /// Recomputes tree_level_max() after the cluster configuration has changed.
   void refresh_tree_level();
 
-  /// Call this after changing a replica's `state`, `actor` or `missed_round`.
+  /// Call this after changing a replica's `state`, `actor`, `missed_round` or `handed_off_in`.
   void note_role_change() { ++role_changes_; }
   /// Returns a counter of those calls, so that a summary of many replicas can be cached.
   uint64_t role_changes() const { return role_changes_; }
+  /// Calls `visit(partition)` for all partitions if that counter differs from `*seen`, which is
+  /// updated. Background work finds the replicas that need it in this way.
+  void visit_after_role_change(uint64_t* seen, const auto& visit) const {
+    if (std::exchange(*seen, role_changes_) != role_changes_) {
+      for (uint32_t partition = 0; partition < size(); ++partition) {
+        visit(static_cast<uint16_t>(partition));
+      }
+    }
+  }
 
-  // These flags request background work. The component that does the work clears its flag.
-  /// True if a replica has started to need a bootstrap since the last check.
-  bool has_new_bootstrap = false;
-  bool may_need_tree_rebuild = true;  // True if a replica's Merkle tree may need a rebuild.
-  /// True if a replica missed a tombstone cleanup round and must be emptied.
-  bool has_replica_to_empty = false;
+  /// True if a replica may need a sweep or a rebuild of its Merkle tree. The TreeKeeper clears it.
+  bool may_need_tree_rebuild = true;
 
  private:
+  void recount(uint16_t partition, DatabaseSet databases, DatabaseSet empty);
   void note_round_known(LocalReplica& replica, bool is_first, ReplicaState before);
 
   const ShardConfig& config_;

@@ -83,10 +83,8 @@ void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
     return start_emptying(partition, agreed);
   }
   replica.mark.round = agreed;
-  if (save(partition, replica.mark, 0) == StoreStatus::kFailed) {
-    // The failure is harmless: after a restart, the replica learns the round from its peers again.
-    ++parts_.metrics.storage_failures;
-  }
+  save(partition,
+       replica.mark);  // If it is lost, the replica learns the round from its peers again.
 }
 
 /// Empties and bootstraps a replica that missed a tombstone cleanup round. It may hold deleted keys
@@ -97,11 +95,9 @@ void RoundMarks::start_emptying(uint16_t partition, Round agreed) {
   replica.missed_round = agreed;
   replica.reaped.clear();
   replica.actor = parts_.replicas.new_actor();
-  parts_.replicas.has_replica_to_empty = true;
   if (replica.state != ReplicaState::kHandingOff) {
     replica.state = ReplicaState::kBootstrapping;
     replica.catches_up = false;
-    parts_.replicas.has_new_bootstrap = true;
     parts_.ports.replicas_changed();
   }
 }
@@ -118,11 +114,7 @@ bool RoundMarks::store_loss(uint16_t partition) {
       replica.lacks_records = any_bootstrapping = true;
     }
   }
-  if (any_bootstrapping && persist(partition, 0) == StoreStatus::kFailed) {
-    ++parts_.metrics.storage_failures;
-    return false;
-  }
-  return true;
+  return !any_bootstrapping || persist(partition);
 }
 
 StoreStatus RoundMarks::save(uint16_t partition, const RoundMark& mark, StoreToken token) {
@@ -132,6 +124,10 @@ StoreStatus RoundMarks::save(uint16_t partition, const RoundMark& mark, StoreTok
   saved.hint_round_min = std::max(saved.hint_round_min, mark.hint_round_min);
   saved.new_hint_round = std::max(saved.new_hint_round, mark.new_hint_round);
   return persist(partition, token);
+}
+
+void RoundMarks::save(uint16_t partition, const RoundMark& mark) {
+  parts_.metrics.storage_failures += save(partition, mark, 0) == StoreStatus::kFailed ? 1 : 0;
 }
 
 void RoundMarks::save_oldest_missed(uint16_t partition, uint64_t time_ms) {
@@ -153,10 +149,16 @@ void RoundMarks::save_scrubbed(uint16_t partition, uint64_t time_ms) {
 // A stored record implies that the replica knows its cleanup round, which only a complete replica
 // is sure to do.
 void RoundMarks::persist_if_complete(uint16_t partition) {
-  if (parts_.replicas.at(partition).state == ReplicaState::kBootstrapped &&
-      persist(partition, 0) == StoreStatus::kFailed) {
-    ++parts_.metrics.storage_failures;
+  if (parts_.replicas.at(partition).state == ReplicaState::kBootstrapped) {
+    persist(partition);
   }
+}
+
+/// Returns false, and counts the failure, if the storage engine refuses.
+bool RoundMarks::persist(uint16_t partition) {
+  const bool has_failed = persist(partition, 0) == StoreStatus::kFailed;
+  parts_.metrics.storage_failures += has_failed ? 1 : 0;
+  return !has_failed;
 }
 
 StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
@@ -235,9 +237,9 @@ void RoundMarks::withdraw_vote(uint16_t partition) {
   const bool was_saved = replica.saved_mark.clean != replica.saved_mark.round;
   replica.mark.clean = replica.mark.round;
   replica.saved_mark.clean = replica.saved_mark.round;
-  if (was_saved && persist(partition, 0) == StoreStatus::kFailed) {
-    // The failure is harmless: a bootstrapping replica also withdraws its vote at startup.
-    ++parts_.metrics.storage_failures;
+  if (was_saved) {
+    // A failure is harmless: a bootstrapping replica also withdraws its vote at startup.
+    persist(partition);
   }
 }
 
@@ -253,11 +255,9 @@ void RoundMarks::forget(uint16_t partition) {
   }
   replica.saved_mark.round = 0;
   replica.saved_mark.clean = 0;
-  if (persist(partition, 0) == StoreStatus::kFailed) {
-    // The old cleanup progress stays on disk. At worst, a future replica of this partition is
-    // emptied unnecessarily.
-    ++parts_.metrics.storage_failures;
-  }
+  // After a failure, the old cleanup progress stays on disk. At worst, a future replica of this
+  // partition is emptied unnecessarily.
+  persist(partition);
 }
 
 Stamp RoundMarks::stamp_floor(uint16_t partition) const {

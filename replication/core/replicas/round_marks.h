@@ -47,6 +47,9 @@ class RoundMarks {
   /// Persists the partition's tombstone cleanup progress, raising each stored field to at least its
   /// value in `mark`. Callers must not rely on the new values until the write completes.
   [[nodiscard]] StoreStatus save(uint16_t partition, const RoundMark& mark, StoreToken token);
+  /// Like the other overload, for progress that is learned or made again if the write is lost. A
+  /// failure is only counted.
+  void save(uint16_t partition, const RoundMark& mark);
   /// Restores at startup what save() stored, for all partitions that cover the same hash slots
   /// as `partition`.
   void restore(uint16_t partition, const State& state);
@@ -84,6 +87,7 @@ class RoundMarks {
   void save_scrubbed(uint16_t partition, uint64_t time_ms);
 
  private:
+  bool persist(uint16_t partition);
   void persist_if_complete(uint16_t partition);
   [[nodiscard]] StoreStatus persist(uint16_t partition, StoreToken token);
   void install(uint16_t partition, const RoundMark& mark, bool is_unsynced);

@@ -137,18 +137,6 @@ void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
   loading.then(status, keys, held, now);
 }
 
-void KeyLoads::wait_for_hints(const KeyRef& key, HintsCallback then) {
-  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
-  reading_hints_[token] = std::move(then);
-  core_.hint_reader.read(key, token);
-}
-
-void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
-  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
-    reading.mapped()(done.status, done.hints, now);
-  }
-}
-
 void KeyLoads::on_new_partitions() {
   for (auto& [number, loading] : loading_) {
     for (Loading::Key& one : loading.keys) {

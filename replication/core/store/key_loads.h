@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "replication/core/hints/hint_reader.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/ports/key_holder.h"
+#include "replication/ports/ports.h"
 
 namespace kindred::core {
 
@@ -63,12 +63,7 @@ class KeyLoads {
          });
   }
 
-  /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
-  using HintsCallback = std::function<void(LoadStatus status, HintsOfKey& hints, Now now)>;
-  void wait_for_hints(const KeyRef& key, HintsCallback then);
-
   void on_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
-  void on_hints_read(HintReader::Done&& done, Now now);
   /// Recomputes the partitions of the keys being loaded after partitions were split.
   void on_new_partitions();
 
@@ -104,8 +99,6 @@ class KeyLoads {
   ShardCore& core_;
   std::unordered_map<uint64_t, Loading> loading_;    // The loads in progress, by sequence number.
   std::unordered_map<uint64_t, StorageRead> reads_;  // The storage reads in progress, by token.
-  /// The callbacks of the hint reads in progress, by token.
-  std::unordered_map<uint64_t, HintsCallback> reading_hints_;
   uint64_t counter_;
 };
 

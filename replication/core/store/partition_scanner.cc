@@ -26,19 +26,22 @@ bool PartitionScanner::read(const ScanOptions& options, Now now, OnPage on_page)
   }
   ScannerReads& all = core_->scanner_reads;
   const StoreToken id = counted_id(core_->config.shard_index, IdKind::kScanner, ++all.counter_);
-  read_ = std::make_shared<Read>(Read{id, options, std::move(on_page)});
+  read_ = std::make_shared<Read>(Read{/*has_arrived=*/false, options, std::move(on_page)});
   all.reads_.emplace(id, read_);
   FetchRange range = cursor_.range(partition_, id);
   range.hint_for = hint_for_;
   range.entries_max = options.entries_max;
   range.bytes_max = options.bytes_max;
   range.values_wanted = options.values_wanted;
+  range.last_slot = options.last_slot;
+  range.last_hash = options.last_hash;
   core_->ports.read_range(range, id);
   return true;
 }
 
 bool PartitionScanner::visit(const ScannedPage& page, FunctionRef<bool(VisitedKey& key)> visitor) {
-  if (!page.ok) {
+  has_failed_ = !page.ok || (page.entries.empty() && !page.is_last);
+  if (has_failed_) {
     return false;
   }
   for (const RangeEntry& entry : page.entries) {
@@ -53,6 +56,7 @@ bool PartitionScanner::visit(const ScannedPage& page, FunctionRef<bool(VisitedKe
     }
     if (!is_sound && !page.options.skips_corrupt) {
       core_->store.quarantine(entry.key);
+      has_failed_ = true;
       return false;
     }
     if (is_sound && !visitor(key)) {
@@ -73,7 +77,7 @@ void ScannerReads::on_range_read(ShardCore& core, StoreToken token, bool ok,
   const auto deliver = [waiting = found.mapped(), ok, done](
                            bool are_readable, std::span<const RangeEntry> converted, Now later) {
     if (const auto read = waiting.lock(); read != nullptr) {
-      read->id = 0;
+      read->has_arrived = true;
       read->on_page({read->options, ok && are_readable, converted, done}, later);
     }
   };

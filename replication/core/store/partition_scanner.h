@@ -26,6 +26,8 @@ struct ScanOptions {
   /// A corrupt record is always quarantined. This says whether the scan goes on without it, which
   /// local upkeep must do, because the record can stay for as long as the other replicas are down.
   bool skips_corrupt = false;
+  uint16_t last_slot = kSlotCount - 1;  // The inclusive end of the scan, as in FetchRange.
+  uint64_t last_hash = ~uint64_t{0};
 };
 
 /// The result of one read. It is valid only during the call that receives it.
@@ -64,16 +66,16 @@ class PartitionScanner {
   /// Passes the page's keys to `visitor`, and moves the cursor past each. If `visitor` returns
   /// false, the next page begins with that key again. Returns true if the partition has ended.
   bool visit(const ScannedPage& page, FunctionRef<bool(VisitedKey& key)> visitor);
+  /// Returns whether the last visit() met a page or record that could not be read.
+  bool has_failed() const { return has_failed_; }
 
-  bool is_reading() const { return read_id() != 0; }
-  /// Returns the storage token of the read in progress, or 0.
-  StoreToken read_id() const { return read_ != nullptr ? read_->id : 0; }
+  bool is_reading() const { return read_ != nullptr && !read_->has_arrived; }
   const KeyCursor& cursor() const { return cursor_; }
 
  private:
   friend class ScannerReads;
   struct Read {
-    StoreToken id = 0;  // It becomes 0 when the page has arrived.
+    bool has_arrived = false;
     ScanOptions options;
     OnPage on_page;
   };
@@ -83,6 +85,7 @@ class PartitionScanner {
   NodeId hint_for_ = 0;
   KeyCursor cursor_;
   std::shared_ptr<Read> read_;
+  bool has_failed_ = false;
 };
 
 /// Passes the results of a shard's range reads to the scanners that still wait for them.

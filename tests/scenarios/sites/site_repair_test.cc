@@ -40,7 +40,7 @@ class RepairBetweenSites : public SiteCluster {
         const auto* page = std::get_if<FetchRangeReply>(&message);
         wan_records_ += std::holds_alternative<Replicate>(message) ? 1 : 0;
         wan_records_ += fetched != nullptr && fetched->has_record ? 1 : 0;
-        wan_records_ += page != nullptr ? page->entries.size() : 0;
+        wan_records_ += page != nullptr && !page->digests_only ? page->entries.size() : 0;
       }
       return false;
     };

@@ -1041,7 +1041,8 @@ OracleMetadata ShardHost::metadata_of(NodeId to, const Message& message) {
         join(seen_writes, step_.key == kNone ? nullptr : held(step_.key));
   } else if (const auto* fetched = std::get_if<FetchReply>(&message)) {
     metadata.seen_writes = held(fetched_.at({to, fetched->id}));
-  } else if (const auto* range = std::get_if<FetchRangeReply>(&message)) {
+  } else if (const auto* range = std::get_if<FetchRangeReply>(&message);
+             range != nullptr && !range->digests_only) {
     for (const RangeEntry& entry : range->entries) {
       const uint32_t key = cluster_.key_index(entry.key);
       metadata.entries.emplace_back(key, held(key));

@@ -178,9 +178,9 @@ TEST(AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   world.observe = [&](NodeId from, const Message& message) {
     const auto* question = std::get_if<TreeFetch>(&message);
     roots += from == 1 && question != nullptr && question->level == 0 ? 1 : 0;
-    listings += from == 1 && std::holds_alternative<KeyDigestsFetch>(message) ? 1 : 0;
+    listings += from == 1 && std::holds_alternative<FetchRange>(message) ? 1 : 0;
     roots -= from != 1 && std::holds_alternative<TreeReply>(message) ? 1 : 0;
-    listings -= from != 1 && std::holds_alternative<KeyDigestsReply>(message) ? 1 : 0;
+    listings -= from != 1 && std::holds_alternative<FetchRangeReply>(message) ? 1 : 0;
     roots_most = std::max(roots_most, roots);
     listings_most = std::max(listings_most, listings);
   };

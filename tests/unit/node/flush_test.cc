@@ -189,6 +189,23 @@ TEST(Flush, TheSweepCountsEachSurvivorOnceBesideWrites) {
   EXPECT_FALSE(swept.node.ports.held("100").never_written());
 }
 
+TEST(Flush, ASweepWhoseScanStartsAgainCountsNoKeyTwice) {
+  SweptNode swept;
+  const Stamp flush = stamp_ms_from(swept.node.now, 300);
+  swept.write("140");
+  for (const char* name : {"100", "110", "120", "130"}) {
+    swept.survive(name, flush + 5);
+  }
+  swept.node.install(core::ReplicaState::kBootstrapped, flush);
+  swept.sweep([&](int page) {
+    if (page == 2) {
+      swept.node.shard().replicas().invalidate_tree(kPartition);
+    }
+  });
+  EXPECT_EQ(swept.live(), 4U);
+  EXPECT_TRUE(swept.node.ports.held("140").never_written());
+}
+
 TEST(Flush, TheSweepChargesEachKeyToTheBackgroundBudget) {
   SweptNode swept;
   swept.write("100");

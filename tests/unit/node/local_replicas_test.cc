@@ -186,6 +186,27 @@ TEST(ReplicaReset, LeavesTheReplicaBootstrappingAfterACrash) {
   EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapping);
 }
 
+// A record that was kept for being newer than one round may be older than the next.
+TEST(ReplicaReset, StartsAgainWhenItLearnsOfALaterRound) {
+  Node node;
+  node.ports.hold("k", some_state(node));
+  const std::string record = node.ports.records.add(some_state(node));
+  const RangeEntry entries[] = {{Node::key("k"), record}};
+  RoundCall commit;
+  commit.part = RoundStep::kCommit;
+  commit.partition = kPartition;
+  for (const Round round : {stamp_ms_from(node.now, -1000), stamp_ms_from(node.now, -1)}) {
+    EXPECT_FALSE(node.ports.held("k").never_written());
+    commit.round = round;
+    node.shard().receive(2, commit, node.now);
+    node.pass_ms(5);
+    const RangeRead read = node.ports.range_reads.back();
+    EXPECT_EQ(read.range.from_hash, 0U);
+    node.shard().range_read(read.token, true, entries, /*done=*/false, node.now);
+  }
+  EXPECT_TRUE(node.ports.held("k").never_written());
+}
+
 TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   Node node({1});
   node.ports.damaged.insert("k");

@@ -147,7 +147,7 @@ Message RecordingPorts::keep(const Message& message) {
   } else if (auto* range_reply = std::get_if<FetchRangeReply>(&kept)) {
     std::vector<RangeEntry>& entries = entries_.emplace_back();
     for (const RangeEntry& entry : range_reply->entries) {
-      entries.push_back({keep(entry.key), keep(entry.record)});
+      entries.push_back({keep(entry.key), keep(entry.record), entry.full_digest});
     }
     range_reply->entries = entries;
   } else if (auto* leader = std::get_if<LeaderMessage>(&kept)) {
@@ -158,14 +158,6 @@ Message RecordingPorts::keep(const Message& message) {
   } else if (auto* tree_reply = std::get_if<TreeReply>(&kept)) {
     hashes_.emplace_back(tree_reply->hashes.begin(), tree_reply->hashes.end());
     tree_reply->hashes = hashes_.back();
-  } else if (auto* digests = std::get_if<KeyDigestsFetch>(&kept)) {
-    digests->after_key = keep(digests->after_key);
-  } else if (auto* digests_reply = std::get_if<KeyDigestsReply>(&kept)) {
-    std::vector<StateDigest>& digest_entries = digests_.emplace_back();
-    for (const StateDigest& entry : digests_reply->entries) {
-      digest_entries.push_back({keep(entry.key), entry.digest});
-    }
-    digests_reply->entries = digest_entries;
   } else if (auto* call = std::get_if<RoundCall>(&kept)) {
     std::vector<ReapItem>& items = items_.emplace_back();
     for (const ReapItem& item : call->items) {

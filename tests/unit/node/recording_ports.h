@@ -142,7 +142,6 @@ class RecordingPorts : public MemoryPagePorts, public LargeRecordPorts {
   std::deque<std::vector<RangeEntry>> entries_;
   std::deque<std::vector<uint32_t>> nodes_;
   std::deque<std::vector<uint64_t>> hashes_;
-  std::deque<std::vector<StateDigest>> digests_;
   std::deque<std::vector<ReapItem>> items_;
   std::deque<LeaderMessageBody> leader_bodies_;
   std::vector<Sent> sent_;

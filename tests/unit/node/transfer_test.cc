@@ -311,8 +311,31 @@ class OutgoingReplicaTest : public ::testing::Test {
     node.reown({2, 3, 4}, kTransferEpoch);
   }
 
+  /// Returns the requests for digests that the next tick has sent or found.
+  std::vector<Sent> listings() {
+    node.pass_ms(5);
+    std::vector<Sent> asked = range_requests(node);
+    for (const Sent& one : asked) {
+      EXPECT_EQ(one.as<FetchRange>()->epoch, node.epoch());
+      EXPECT_TRUE(one.as<FetchRange>()->digests_only);
+    }
+    return asked;
+  }
+  /// Answers a request for digests as a replica that holds `state` would.
+  static void list(Node& asking, const Sent& asked, const State& state,
+                   FetchStatus status = FetchStatus::kOk) {
+    std::vector<RangeEntry> entries;
+    if (!state.never_written()) {
+      entries.push_back({Node::key("k"), {}, tree_digest(state)});
+    }
+    asking.shard().receive(
+        asked.to,
+        FetchRangeReply{
+            asked.as<FetchRange>()->id, {}, status, kPartition, true, entries, {}, true},
+        asking.now);
+  }
   /// Answers the read of this node's own page, if one was asked for.
-  bool give_page(bool done = true) {
+  bool give_page() {
     node.pass_ms(5);
     if (node.ports.range_reads.empty()) {
       return false;
@@ -320,22 +343,19 @@ class OutgoingReplicaTest : public ::testing::Test {
     const RangeRead read = node.ports.range_reads.back();
     node.ports.range_reads.clear();
     EXPECT_EQ(read.range.partition, kPartition);
-    const State state = node.ports.held("k");
-    const std::string record = node.ports.records.add(state);
-    std::vector<RangeEntry> entries;
-    if (!state.never_written()) {
-      entries.push_back({Node::key("k"), record});
-    }
-    node.shard().range_read(read.token, true, entries, done, node.now);
+    const std::string record = node.ports.records.add(held);
+    const RangeEntry entries[] = {{Node::key("k"), record}};
+    node.shard().range_read(read.token, true, entries, /*done=*/true, node.now);
     return true;
   }
-  std::vector<Sent> fetches() {
-    std::vector<Sent> asked = node.ports.take<Fetch>();
-    for (const Sent& one : asked) {
-      EXPECT_EQ(one.as<Fetch>()->epoch, node.epoch());
-      EXPECT_FALSE(one.as<Fetch>()->full_state);
-    }
-    return asked;
+  /// Lets the node compare its key with that of `owner`, and returns what it sends there.
+  std::vector<Sent> compare_with(NodeId owner, const State& state,
+                                 FetchStatus status = FetchStatus::kOk) {
+    const Sent asked = listings().at(0);
+    EXPECT_EQ(asked.to, owner);
+    list(node, asked, state, status);
+    EXPECT_TRUE(give_page());
+    return node.ports.take<Replicate>();
   }
   bool is_erased() const { return node.ports.held("k").never_written(); }
 
@@ -353,22 +373,20 @@ TEST_F(OutgoingReplicaTest, ServesNoRequests) {
 }
 
 TEST_F(OutgoingReplicaTest, IsErasedOnceEveryOwnerHasItsData) {
-  ASSERT_TRUE(give_page());
-  const std::vector<Sent> asked = fetches();
-  ASSERT_EQ(asked.size(), 3U);
-  node.answer(asked[0], held);
-  node.answer(asked[1], State{});
-  node.answer(asked[2], put_state({5, 7}, "other"));
-  const std::vector<Sent> sent = node.ports.take<Replicate>();
-  ASSERT_EQ(sent.size(), 2U);
-  EXPECT_EQ(node.state_in(sent[0]), held);
-  node.ack(sent[0]);
+  EXPECT_TRUE(compare_with(2, held).empty());
+  const Sent missing = compare_with(3, State{}).at(0);
+  EXPECT_EQ(node.state_in(missing), held);
+  node.ack(missing);
+  const Sent differing =
+      compare_with(4, put_state({5, 7}, "other"), FetchStatus::kBootstrapping).at(0);
+  EXPECT_TRUE(node.ports.take<Fetch>().empty()) << "a former replica takes nothing";
   EXPECT_FALSE(give_page());
   EXPECT_FALSE(is_erased());
-  node.ack(sent[1], AckStatus::kBootstrapping);
+  node.ack(differing, AckStatus::kBootstrapping);
   node.ports.copy_changes = 0;
   ASSERT_TRUE(give_page()) << "all owners have it: it is erased";
   EXPECT_TRUE(is_erased());
+  node.pass_ms(5);
   EXPECT_EQ(node.copy_state(), ReplicaState::kNone);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_EQ(node.shard().metrics().handed_off_replicas, 1U);
@@ -378,45 +396,57 @@ TEST_F(OutgoingReplicaTest, IsErasedOnceEveryOwnerHasItsData) {
 
 TEST_F(OutgoingReplicaTest, WaitsForOwnersThatAreDown) {
   node.shard().set_alive(4, false, node.now);
-  EXPECT_FALSE(give_page());
+  EXPECT_TRUE(listings().empty());
   node.shard().set_alive(4, true, node.now);
-  ASSERT_TRUE(give_page());
-  ASSERT_EQ(fetches().size(), 3U);
+  node.pass_ms(50);
+  compare_with(2, held);
+  compare_with(3, held);
+  ASSERT_EQ(compare_with(4, State{}).size(), 1U);
   node.shard().set_alive(4, false, node.now);
   node.pass_ms(200);
   node.shard().set_alive(4, true, node.now);
+  node.pass_ms(50);
+  EXPECT_FALSE(give_page());
+  EXPECT_EQ(compare_with(4, State{}).size(), 1U) << "the page once more";
   EXPECT_FALSE(is_erased());
-  ASSERT_TRUE(give_page());
-  EXPECT_EQ(fetches().size(), 3U) << "the page once more";
 }
 
 TEST_F(OutgoingReplicaTest, RetriesAfterEpochMismatchOrRefusal) {
   for (const FetchStatus status :
        {FetchStatus::kBehind, FetchStatus::kStale, FetchStatus::kOverloaded}) {
-    ASSERT_TRUE(give_page());
-    node.answer(fetches()[0], State{}, status);
+    list(node, listings().at(0), State{}, status);
+    EXPECT_TRUE(listings().empty());
     EXPECT_FALSE(give_page());
     node.pass_ms(100);
   }
   EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
-  ASSERT_TRUE(give_page());
-  node.answer(fetches()[0], State{});
-  node.ack(node.ports.take<Replicate>()[0], AckStatus::kFailed);
+  node.ack(compare_with(2, State{}).at(0), AckStatus::kFailed);
   node.pass_ms(100);
-  EXPECT_TRUE(give_page());
+  EXPECT_EQ(compare_with(2, State{}).size(), 1U);
   EXPECT_FALSE(is_erased());
 }
 
 TEST_F(OutgoingReplicaTest, HandsOffToTheCurrentOwners) {
-  ASSERT_TRUE(give_page());
-  const std::vector<Sent> before = fetches();
+  compare_with(2, held);
+  compare_with(3, held);
+  const Sent last = listings().at(0);
   node.move(move_to({3, 4}), kTransferEpoch + 1);
-  for (const Sent& one : before) {
-    node.answer(one, held);
-  }
-  ASSERT_TRUE(give_page());
-  EXPECT_EQ(fetches().size(), 3U);
+  list(node, last, held);
+  node.pass_ms(100);
+  EXPECT_FALSE(give_page());
+  compare_with(2, held);
   EXPECT_FALSE(is_erased());
+}
+
+TEST_F(OutgoingReplicaTest, StopsErasingInANewEpoch) {
+  for (const NodeId owner : {2, 3, 4}) {
+    compare_with(owner, held);
+  }
+  node.pass_ms(5);
+  node.move(move_to({3, 4}), kTransferEpoch + 1);
+  ASSERT_TRUE(give_page()) << "the erasure had begun";
+  EXPECT_FALSE(is_erased());
+  compare_with(2, held);
 }
 
 TEST_F(OutgoingReplicaTest, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
@@ -426,7 +456,10 @@ TEST_F(OutgoingReplicaTest, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   writer.reown({2, 3, 4}, kTransferEpoch);
   const std::vector<Sent> writes = writer.ports.take<Replicate>();
   writer.pass_ms(5);
-  writer.shard().range_read(writer.ports.range_reads.back().token, true, {}, true, writer.now);
+  for (int owner = 0; owner < 3; ++owner) {
+    list(writer, range_requests(writer).at(0), State{});
+    writer.shard().range_read(writer.ports.range_reads.back().token, true, {}, true, writer.now);
+  }
   writer.ports.range_reads.clear();
   writer.pass_ms(50);
   EXPECT_TRUE(writer.ports.range_reads.empty());
@@ -446,7 +479,7 @@ TEST_F(OutgoingReplicaTest, IsFoundAgainAfterARestart) {
   EXPECT_EQ(restarted.copy_state(), ReplicaState::kHandingOff);
   EXPECT_TRUE(restarted.shard().needs_tick());
   restarted.pass_ms(5);
-  EXPECT_EQ(restarted.ports.range_reads.size(), 1U);
+  EXPECT_EQ(range_requests(restarted).size(), 1U);
 }
 
 }  // namespace

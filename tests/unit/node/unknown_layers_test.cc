@@ -39,10 +39,8 @@ TEST_P(UnknownLayers, DoNotCrashTheNode) {
   TreeFetch tree;
   tree.nodes = {&root, 1};
   receive(tree);
-  KeyDigestsFetch digests;
-  digests.last_slot = kSlotCount - 1;
-  digests.entries_max = 10;
-  receive(digests);
+  range.digests_only = true;
+  receive(range);
   receive(RoundCall());
   node_.shard().tick(node_.now);
   const ClientToken token = node_.submit(Node::set("v"));

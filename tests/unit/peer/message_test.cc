@@ -99,12 +99,13 @@ class MessageTest : public ::testing::Test {
     KeyRef hint = record::make_key("k", kPartitions);
     hint.hint_for = 0x0102;
     messages_.emplace_back(Replicate{15, 1, {}, hint, "r", Durability::kLogged, false});
-    digests_.push_back({record::make_key("a", kPartitions), 0xd16e57});
-    digests_.push_back({record::make_key("", kPartitions), 0});
+    digests_.push_back({record::make_key("a", kPartitions), {}, 0xd16e57});
+    digests_.push_back({record::make_key("", kPartitions), {}, 0});
     messages_.emplace_back(TreeFetch{16, 300, 255, 77, 22, nodes_});
     messages_.emplace_back(TreeReply{17, FetchStatus::kOk, 14, 1000, hashes_});
-    messages_.emplace_back(KeyDigestsFetch{18, 1, 255, 77, 16383, 10, 16383, 11, 12, "after"});
-    messages_.emplace_back(KeyDigestsReply{19, FetchStatus::kOk, true, digests_});
+    messages_.emplace_back(
+        FetchRange{18, 1, 255, 16383, 10, "after", 12, 1, false, 0, 16383, 11, false, true});
+    messages_.emplace_back(FetchRangeReply{19, {}, FetchStatus::kOk, 3, true, digests_, {}, true});
     messages_.emplace_back(TreeReply{20, FetchStatus::kStale, 0, 0, {}});
     items_.push_back({round_key_, 0xd16e57, true});
     items_.push_back({round_key_, 1, false});
@@ -151,7 +152,7 @@ class MessageTest : public ::testing::Test {
   std::vector<RangeEntry> entries_;
   std::vector<uint32_t> nodes_ = {0, 1, 5, (1U << 22) - 1};
   std::vector<uint64_t> hashes_ = {0, 1, ~uint64_t{0}};
-  std::vector<StateDigest> digests_;
+  std::vector<RangeEntry> digests_;
   KeyRef round_key_ = record::make_key("{tag}key", kPartitions);
   std::vector<ActorId> actors_ = {7, 8};
   std::vector<ReapItem> items_;
@@ -326,19 +327,13 @@ TEST_F(MessageTest, TreesAndDigestsRoundTrip) {
   EXPECT_EQ(reply.leaf_level, 14);
   EXPECT_EQ(reply.keys, 1000U);
   EXPECT_TRUE(std::equal(reply.hashes.begin(), reply.hashes.end(), hashes_.begin(), hashes_.end()));
-  const auto digests = passed<KeyDigestsFetch>(14);
-  EXPECT_EQ(digests.from_slot, 16383);
-  EXPECT_EQ(digests.from_hash, 10U);
-  EXPECT_EQ(digests.last_slot, 16383);
-  EXPECT_EQ(digests.last_hash, 11U);
-  EXPECT_EQ(digests.entries_max, 12U);
-  EXPECT_EQ(digests.after_key, "after");
-  const auto listed = passed<KeyDigestsReply>(15);
+  EXPECT_TRUE(passed<FetchRange>(14).digests_only);
+  const auto listed = passed<FetchRangeReply>(15);
   EXPECT_TRUE(listed.done);
   ASSERT_EQ(listed.entries.size(), 2U);
   expect_same_key(listed.entries[0].key, digests_[0].key);
-  EXPECT_EQ(listed.entries[0].digest, 0xd16e57U);
-  EXPECT_EQ(listed.entries[1].digest, 0U);
+  EXPECT_EQ(listed.entries[0].full_digest, 0xd16e57U);
+  EXPECT_EQ(listed.entries[1].full_digest, 0U);
 }
 
 TEST_F(MessageTest, ReapingRoundsRoundTrip) {
