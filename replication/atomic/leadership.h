@@ -7,19 +7,18 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/commit/step_router.h"
-#include "replication/atomic/early_elections.h"
 #include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/sites/site_requests.h"
-#include "replication/atomic/sites/version_responder.h"
+#include "replication/atomic/sites/version_queries.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/core/group_logs.h"
 
 namespace kindred::atomic {
 
+class Executor;
 class LogReplica;
 
 /// The entry point of this module. It manages leader election and log replication for one shard's
@@ -29,15 +28,13 @@ class Leadership final : public core::GroupLogs {
  public:
   /// Registers the new object as `core.logs`. All reference arguments must outlive it.
   Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
-             replica::CatchUps& catch_ups, ExchangePartition exchange);
+             replica::KeySync& key_sync, ExchangePartition exchange);
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }
-  VersionWaits& version_waits() { return version_waits_; }
   SiteRequests& site_requests() { return site_requests_; }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
-  PeerMonitor& monitor() { return monitor_; }
   KeyChecks& key_checks() { return key_checks_; }
   StringSplitter& splitter() { return splitter_; }
 
@@ -45,7 +42,7 @@ class Leadership final : public core::GroupLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
-  void on_distance_changed() { early_elections_.schedule(); }
+  void on_distance_changed() { locator_.schedule_early_elections(); }
   /// Wakes the idle leaders of a drained node, so that they hand their groups over.
   void on_yield();
   /// Implements Shard::transferable_leaderships().
@@ -93,25 +90,20 @@ class Leadership final : public core::GroupLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
-  /// A compact copy of the leadership state that GET and SET need while a group's log is idle.
-  /// Reading it from the LogReplica would cost each request several cache misses.
-  struct IdleReplica {
-    Term term = 0;
-    bool is_leader = false;
-  };
-
   LogReplica* find(uint16_t group) const {
     return group < replicas_.size() ? replicas_[group].get() : nullptr;
   }
+  /// Returns the executor of a group that this node leads, and otherwise null.
+  Executor* executor_of(uint16_t group) const;
   LogReplica& open(uint16_t group);
   Term term_of(uint16_t partition) const;
   bool holds(uint16_t group) const;
   template <typename Visit>
   void for_each_log(uint16_t partition, Visit visit) const;
-  const IdleReplica* find_idle(uint16_t partition) const;
   Pending find_pending(uint16_t partition, const KeyRef* key) const;
   uint16_t bootstrapped_log(uint16_t partition) const;
   void note_followed_transfers(const membership::LogGroups& before);
+  bool settle_partitions(ProcedurePause& pause);
   void discard(uint16_t group, Now now);
   bool are_clean(NodeId from, std::span<const SharedEntry> entries,
                  std::span<const PartitionRounds> rounds);
@@ -122,23 +114,16 @@ class Leadership final : public core::GroupLogs {
 
   core::ShardCore& core_;
   LeaderNetwork network_;
-  PeerMonitor monitor_;
   LeaderLocator locator_;
-  EarlyElections early_elections_{core_, locator_};
   Forwarder forwarder_;
   KeyChecks key_checks_;
   StepRouter steps_;
   StringSplitter splitter_;
-  VersionWaits version_waits_;
-  VersionResponder version_responder_;
-  VersionQueries version_queries_{core_, network_};
+  VersionQueries version_queries_;
   SiteRequests site_requests_{core_, forwarder_, version_queries_};
   LogContext context_;
   /// The log replicas, indexed by group. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;
-  /// The cached state of idle replicas, indexed by group. An element is cleared before its
-  /// replica's log or role can change.
-  std::vector<std::optional<IdleReplica>> idle_;
   /// The groups whose logs are not idle. The value is true if the group needs every tick,
   /// and false if it only needs occasional cleanup.
   boost::container::flat_map<uint16_t, bool> active_;

@@ -24,6 +24,7 @@ namespace kindred::coordinator {
 
 class BatchExecutor;
 struct CoordinatedOp;
+struct Parts;
 
 /// Identifies a client connection on this node. Within each partition, a connection's requests take
 /// effect in arrival order.
@@ -48,27 +49,16 @@ struct Origin {
   bool forwarded() const { return forwarding_node != 0; }
 };
 
-/// The queued requests that were combined into one leaderless write (see LeaderlessQueues).
+/// The queued requests that were combined into one leaderless write (see LeaderlessWrites).
 struct LeaderlessBatch {
   struct Reply {
     uint64_t request = 0;
     Outcome outcome;  // The reply to send if the combined write succeeds.
   };
-  /// If any of these changes, data has been lost, reaped or flushed, so a snapshot is obsolete.
-  struct Preconditions {
-    ActorId actor = 0;
-    Round round = 0;
-    Stamp dead_up_to = 0;
-    friend bool operator==(const Preconditions&, const Preconditions&) = default;
-  };
 
-  explicit LeaderlessBatch(std::function<void()> ended) : on_end(std::move(ended)) {}
-  LeaderlessBatch(const LeaderlessBatch&) = delete;
-  LeaderlessBatch& operator=(const LeaderlessBatch&) = delete;
-  ~LeaderlessBatch() { on_end(); }
-
-  const std::function<void()> on_end;
-  Preconditions preconditions;
+  /// The requests up to this CoordinatedOp::queued_as were already waiting when the batch started,
+  /// so its quorum read is recent enough for them.
+  uint64_t last_waiting = 0;
   std::shared_ptr<BatchExecutor> executor;  // It is set while the requests are being executed.
   /// Once the result is final, the replies to all requests, beginning with the batch's owner.
   std::vector<Reply> replies;
@@ -199,7 +189,7 @@ bool remove_node(Nodes& nodes, NodeId node) {
 }
 
 /// Tracks whether the partition's leader has accepted a write that bypasses its log, such as SET
-/// (see WriteOrdering).
+/// (see LeaderRequests::order_write()).
 struct WriteOrder {
   enum class Phase : uint8_t {
     kCollecting,
@@ -257,8 +247,8 @@ struct WriteState {
   /// fallback nodes, and only once `uses_other_sites` is set.
   core::AckSet remote_acks;
   bool uses_other_sites = false;
-  bool is_exchanging = false;  // True during a round of PartitionWaits.
-  /// For PartitionWaits, the nodes that may still hold hints for this replica.
+  bool is_exchanging = false;  // True during a round of ReplicaWaits.
+  /// For ReplicaWaits, the nodes that may still hold hints for this replica.
   std::vector<NodeId> hint_holders;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
@@ -343,7 +333,7 @@ struct CoordinatedOp {
     kHeld,       // The request is waiting for others on its connection. Its timeout is paused.
     kAtLeader,   // The Forwarder is sending the request to the leader and enforces its deadline.
     kBehindLog,  // The request is waiting for a log entry on its key to be applied or discarded.
-    kQueued,     // The request is waiting in LeaderlessQueues behind another leaderless write.
+    kQueued,     // The request is waiting in KeyQueues behind another leaderless write.
     kReading,
     kWriting,
   };
@@ -405,13 +395,14 @@ struct CoordinatedOp {
   /// What the request would need if its quorum were sloppy.
   types::LeaderlessMode mode = types::LeaderlessMode::kRefused;
 
-  /// The other requests that were combined with this one into a single leaderless write. Releasing
-  /// the pointer lets the key's next queued write start (see LeaderlessQueues).
-  std::shared_ptr<LeaderlessBatch> batch;
+  /// The other requests that were combined with this one into a single leaderless write. It is set
+  /// once this request has started as the first of its key's queue.
+  std::unique_ptr<LeaderlessBatch> batch;
+  uint64_t queued_as = 0;  // A sequence number that orders the leaderless writes.
 
   ReadState read;
   WriteState write;
-  Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
+  Hook key_queue_hook;  // The list hook for KeyQueues.
 
   /// Returns true if the request is running on this node, and has read or written the local state.
   bool has_loaded() const {
@@ -473,7 +464,6 @@ struct CoordinatedOp {
       write.delta = {};
       write.delta_locators = Value{};
     }
-    pending_register_hook.unlink();
     batch.reset();
     read.paged.reset();
     if (read.merged.siblings.capacity() > kKeptSiblingsMax) {

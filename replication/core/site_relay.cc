@@ -4,6 +4,7 @@
 #include <boost/container/small_vector.hpp>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::core {
@@ -11,7 +12,7 @@ namespace {
 
 constexpr uint64_t kReceiptIntervalUs = 40'000;
 /// How late a receipt may be, in addition to the round trip.
-constexpr uint64_t kReceiptTimeoutUs = 200'000;
+constexpr uint64_t kReceiptTimeoutUs = timing::kBackgroundResendUs;
 constexpr uint64_t kBypassUs = 1'000'000;
 /// Further small and large messages are relayed without being kept. If their relay fails, they are
 /// lost like the messages on a broken link.
@@ -188,7 +189,7 @@ bool SiteRelay::has_failed(const PathId& id, const Path& path, Now now) const {
   const KeptMessage& oldest = *path.unconfirmed.front();
   const NodeId nodes[] = {id.relay, id.target};
   const uint64_t moved_us =
-      std::max(busy_.timeout_start_us(nodes, std::max(oldest.sent_us, path.confirmed_us)),
+      std::max(peers_.timeout_start_us(nodes, std::max(oldest.sent_us, path.confirmed_us)),
                id.is_large ? large_.progress_us(oldest.id()) : 0);
   // Repeating a large message is expensive, and its request waits for several timeouts.
   return now.mono_us >

@@ -7,7 +7,7 @@
 
 #include "replication/atomic/leadership.h"
 #include "replication/core/shard_core.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 
 namespace kindred::maintenance {
 
@@ -15,8 +15,8 @@ namespace kindred::maintenance {
 /// See docs/design/storage.md.
 class DamageRepair {
  public:
-  DamageRepair(core::ShardCore& core, replica::CatchUps& catch_ups, atomic::Leadership& leadership)
-      : core_(core), catch_ups_(catch_ups), leadership_(leadership) {}
+  DamageRepair(core::ShardCore& core, replica::KeySync& key_sync, atomic::Leadership& leadership)
+      : core_(core), key_sync_(key_sync), leadership_(leadership) {}
 
   /// Call on every tick while storage accepts writes.
   void tick(Now now);
@@ -75,7 +75,7 @@ class DamageRepair {
   void finish(Result result, Now now);
 
   core::ShardCore& core_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   atomic::Leadership& leadership_;
   std::optional<Attempt> attempt_;
   uint32_t attempts_ = 0;  // How many attempts on the key have failed before `attempt_`.

@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 #include "replication/core/store/local_key_state.h"
 
 namespace kindred::maintenance {
@@ -22,7 +23,7 @@ constexpr size_t kItemsAtOnce = 32;
 constexpr size_t kCacheItemsAtOnce = 256;
 
 constexpr size_t kLookupsMax = 1024;
-constexpr uint64_t kLookupRetryUs = 200'000;
+constexpr uint64_t kLookupRetryUs = timing::kBackgroundResendUs;
 /// A retry may send a message to every member, so a large cluster retries less often.
 constexpr uint64_t kLookupRetryPerMemberUs = 40'000;
 

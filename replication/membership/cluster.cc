@@ -1,11 +1,12 @@
 #include "replication/membership/cluster.h"
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <set>
+#include <string_view>
 #include <unordered_set>
 
+#include "replication/base/text.h"
 #include "replication/ring/claim.h"
 
 namespace kindred::membership {
@@ -95,6 +96,23 @@ bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
          (databases.empty() || databases.size() == kDatabases);
 }
 
+constexpr std::string_view kGeneratedPrefix = "node-";
+constexpr std::size_t kGeneratedDigits = 8;
+
+bool has_generated_name(const Member& member) {
+  return member.name.starts_with(kGeneratedPrefix) &&
+         member.name.size() == kGeneratedPrefix.size() + kGeneratedDigits &&
+         member.name.find_first_not_of("0123456789abcdef", kGeneratedPrefix.size()) ==
+             std::string::npos;
+}
+
+/// Returns the only member that matches, or null if none or several do.
+const Member* only_member(const ClusterConfig& config, const auto& matches) {
+  return std::ranges::count_if(config.members, matches) == 1
+             ? &*std::ranges::find_if(config.members, matches)
+             : nullptr;
+}
+
 }  // namespace
 
 const Member* ClusterConfig::find_member(NodeId id) const {
@@ -138,8 +156,10 @@ uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
   const uint32_t most = max_replicas_of(partition);
   const uint32_t reducing_to = layer_at(layer).reducing_to;
   if (reducing_to != wanted) {
+    // No move has copied the earlier writes to the replicas that a lower factor would keep.
     return most;
   }
+  // Such a move has finished copying once it serves reads from its new replicas.
   const Move* move = find_move(partition);
   return move != nullptr && move->phase == MovePhase::kReadOld ? most : wanted;
 }
@@ -208,19 +228,15 @@ std::optional<Address> address_from_text(std::string_view text) {
   if (colon == std::string_view::npos || colon == 0) {
     return std::nullopt;
   }
-  Address address;
   std::string_view host = text.substr(0, colon);
   if (host.front() == '[' && host.back() == ']') {
     host = host.substr(1, host.size() - 2);
   }
-  const std::string_view port = text.substr(colon + 1);
-  const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), address.port);
-  if (error != std::errc() || end != port.data() + port.size() || address.port == 0 ||
-      host.empty() || host.size() > kNameBytesMax) {
+  const uint16_t port = parse_number<uint16_t>(text.substr(colon + 1)).value_or(0);
+  if (port == 0 || host.empty() || host.size() > kNameBytesMax) {
     return std::nullopt;
   }
-  address.host = host;
-  return address;
+  return Address{std::string(host), port};
 }
 
 DatabaseId ClusterConfig::database_numbered(uint8_t number) const {
@@ -269,6 +285,33 @@ bool is_valid(const ClusterConfig& config) {
          kindred::is_valid(config.other_colocations) &&
          std::ranges::all_of(config.staged, is_valid_change) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());
+}
+
+std::string generated_name(NodeId node) {
+  return std::string(kGeneratedPrefix) + id_text(node).substr(0, kGeneratedDigits);
+}
+
+const Member* find_predecessor(const ClusterConfig& config, const Member& node) {
+  if (const Member* listed = config.find_member(node.id)) {
+    return listed;
+  }
+  const auto has_name = [&](const Member& member) { return member.name == node.name; };
+  if (const Member* named = only_member(config, has_name)) {
+    return named;
+  }
+  return only_member(config, [&](const Member& member) {
+    return member.peer_address == node.peer_address &&
+           (has_name(member) || (has_generated_name(member) && has_generated_name(node)));
+  });
+}
+
+bool is_listed_elsewhere(const ClusterConfig& config, NodeId sender, const Address& from) {
+  const Member* listed = config.find_member(sender);
+  return listed != nullptr && listed->peer_address != from;
+}
+
+bool is_lone_founder(const ClusterConfig& config) {
+  return config.members.size() == 1 && config.epoch == 1;
 }
 
 }  // namespace kindred::membership

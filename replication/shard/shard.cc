@@ -5,8 +5,6 @@
 #include <variant>
 
 #include "replication/atomic/commit/participant.h"
-
-#include "replication/core/store/scanned_records.h"
 #include "replication/sync/exchange.h"
 
 namespace kindred::shard {
@@ -24,15 +22,14 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
-      replica_(core_, catch_ups_),
-      catch_ups_(core_, replica_, core_.loads),
-      difference_responder_(core_, replica_, core_.loads, catch_ups_),
-      leadership_(core_, core_.loads, replica_, catch_ups_,
+      replica_(core_, key_sync_),
+      key_sync_(core_, replica_),
+      leadership_(core_, core_.loads, replica_, key_sync_,
                   std::bind_front(&Shard::exchange_for_leader, this)),
-      coordinator_(core_, replica_, core_.loads, catch_ups_, leadership_,
+      coordinator_(core_, replica_, key_sync_, leadership_,
                    std::bind_front(&Shard::exchange_for_leader, this)),
       scanner_(core_),
-      waits_(core_, core_.loads),
+      waits_(core_),
       expiry_(core_) {}
 
 /// `done` may be empty.
@@ -212,9 +209,9 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case core::IdKind::kLogApply:
       return leadership_.on_stored(token, ok);
     case core::IdKind::kKeyCheck:
-      return leadership_.version_waits().on_stored(token, ok, now);
+      return leadership_.key_checks().on_stored(token, ok, now);
     case core::IdKind::kCatchUp:
-      return catch_ups_.on_stored(token, ok, now);
+      return key_sync_.on_stored(token, ok, now);
     case core::IdKind::kCoordinated:
       return coordinator_.on_stored(token, ok, now);
     case core::IdKind::kReplica:
@@ -336,7 +333,7 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
   if (core::TableId::kind_of(token) == core::IdKind::kScanner) {
     return core_.scanner_reads.on_range_read(core_, token, ok, entries, done, now);
   }
-  core::ScannedRecords::convert(
+  core::convert_scanned(
       core_, entries, /*passes_corrupt=*/false, now,
       [this, token, ok, done](bool are_readable, std::span<const RangeEntry> converted, Now later) {
         if (core::TableId::kind_of(token) == core::IdKind::kScan) {
@@ -353,8 +350,7 @@ void Shard::tick(Now now) {
   core_.relay.tick(now);
   core_.page_work.tick(now);
   core_.updates.tick(now);
-  catch_ups_.tick(now);
-  difference_responder_.tick(now);
+  key_sync_.tick(now);
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
@@ -419,10 +415,10 @@ bool Shard::needs_tick() const {
   return leadership_.needs_tick() || core_.relay.needs_tick() || !coordinator_.idle() ||
          !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() || sync_.active() ||
          hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
-         eraser_.active() || site_repair_.active() || waits_.active() || catch_ups_.active() ||
-         difference_responder_.active() || core_.page_work.active() || field_expirer_.active() ||
-         scrubber_.active() || damage_repair_.active() || core_.store.has_keys_to_rewrite() ||
-         reaper_.active() || round_lookup_.active();
+         eraser_.active() || site_repair_.active() || waits_.active() || key_sync_.active() ||
+         core_.page_work.active() || field_expirer_.active() || scrubber_.active() ||
+         damage_repair_.active() || core_.store.has_keys_to_rewrite() || reaper_.active() ||
+         round_lookup_.active();
 }
 
 /// Returns the replica of a partition for which records were found at startup.
@@ -490,6 +486,45 @@ const core::SizeRanking& Shard::largest_keys(size_t count, Now now) {
   return ranking;
 }
 
+void Shard::list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                           Now now) {
+  listings_.push_front({slot, limit, std::move(answer)});
+  list_page(listings_.begin(), partition, {slot, 0, {}}, now);
+}
+
+/// A slot can have several partitions, because each keyspace with its own replica count has a
+/// separate set of them, called a layer. The listing visits all that this node stores.
+void Shard::list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                      Now now) {
+  if (partition >= core_.replicas.size() || listing->keys.size() >= listing->limit) {
+    listing->answer(std::move(listing->keys));
+    listings_.erase(listing);
+    return;
+  }
+  const auto list_next_layer = [this, listing, partition](Now later) {
+    list_page(listing, partition + cluster().ring.slot_partitions(), {listing->slot, 0, {}}, later);
+  };
+  if (core_.replicas.at(static_cast<uint16_t>(partition)).state == core::ReplicaState::kNone) {
+    return list_next_layer(now);
+  }
+  const auto on_page = [=, this](const core::ScannedPage& page, Now later) {
+    bool wants_more = page.ok && !page.entries.empty();
+    const bool is_last = listing->scanner.visit(page, [&](core::VisitedKey& visited) {
+      const KeyRef& key = visited.entry.key;
+      wants_more = key.slot == listing->slot && listing->keys.size() < listing->limit;
+      if (wants_more && database_of(key.key) == cluster().database_numbered(0) &&
+          visited.state.has_live_sibling(later.cluster_ms)) {
+        listing->keys.emplace_back(key_name(key.key));
+      }
+      return wants_more;
+    });
+    wants_more && !is_last ? list_page(listing, partition, listing->scanner.cursor(), later)
+                           : list_next_layer(later);
+  };
+  listing->scanner.start(core_, static_cast<uint16_t>(partition), std::move(from));
+  listing->scanner.read({.skips_corrupt = true}, now, on_page);
+}
+
 std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
@@ -524,7 +559,7 @@ membership::MemberProgress Shard::progress() const {
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
   from = pass_on(from, message, now);
-  leadership_.monitor().on_message(from, now);
+  core_.peers.note_message(from, now);
   const MessageHandlers handlers{
       [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
       [&](const Fetch& body) { replica_.on_fetch(from, body, now); },
@@ -547,8 +582,8 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
       [&](const ScrubRequest& body) { scrubber_.on_request(from, body, now); },
       [&](const ScrubReply& body) { scrubber_.on_reply(from, body, now); },
       [&](const Wake& body) { core_.ports.wake(body.id); },
-      [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
-      [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },
+      [&](const DifferenceFetch& body) { key_sync_.on_fetch(from, body, now); },
+      [&](const DifferenceReply& body) { key_sync_.on_reply(from, body, now); },
       [&](const auto& body) { receive_one(from, body, now); },
   };
   std::visit(handlers, message);

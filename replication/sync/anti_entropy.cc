@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::sync {
 
 namespace {
 
 constexpr uint32_t kResyncFailuresMax = 10;
-constexpr uint64_t kResyncRetryUs = 500'000;
 
 }  // namespace
 
@@ -155,7 +155,7 @@ bool AntiEntropy::advance(uint16_t partition, Resync& progress, Now now) {
   }
   if (now.mono_us >= progress.retry_us && core_.replicas.at(partition).tree.is_exact()) {
     progress.is_running = true;
-    progress.retry_us = now.mono_us + kResyncRetryUs;
+    progress.retry_us = now.mono_us + timing::kSyncRetryUs;
     const auto done = [&progress, peer](const SyncResult& result, Now) {
       progress.is_running = false;
       if (result.ok) {

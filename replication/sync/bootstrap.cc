@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::sync {
 
@@ -16,7 +17,6 @@ constexpr uint32_t kCopyPageEntriesMax = 256;
 constexpr uint32_t kCopyPageBytesMax = 1U << 20;
 // The delay before retrying a source that was itself bootstrapping.
 constexpr uint64_t kSourceRetryUs = 2'000'000;
-constexpr uint64_t kSiteSourceRetryUs = 500'000;
 
 }  // namespace
 
@@ -75,7 +75,7 @@ class ReplicaBootstrap::Copy final : public Transfer {
   void on_page(const FetchRangeReply& reply) {
     if (reply.status != FetchStatus::kOk && peer_ == policy_.site_source(partition_)) {
       // Leave the slot to other partitions, because the source may be working on those first.
-      bootstrap_.retry_us = now_.mono_us + kSiteSourceRetryUs;
+      bootstrap_.retry_us = now_.mono_us + timing::kSyncRetryUs;
       return finish(/*ok=*/false);
     }
     // A source that missed a tombstone cleanup may hold deleted values whose tombstones are gone,
@@ -120,7 +120,7 @@ class ReplicaBootstrap::Copy final : public Transfer {
         finish(/*ok=*/false);
       }
     });
-    sync_.catch_ups().pull(key, peer_, now_, then);
+    sync_.key_sync().pull(key, peer_, now_, then);
   }
 
   void count(uint64_t bytes) {
@@ -356,7 +356,7 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
   bootstrap.progress.source = bootstrap.last_source =
       next_source(partition, bootstrap, now.mono_us);
   if (bootstrap.progress.source == 0) {
-    bootstrap.retry_us = now.mono_us + kSyncRetryUs;
+    bootstrap.retry_us = now.mono_us + kStuckPollUs;
     return;
   }
   const auto done = [this, partition, &bootstrap](const SyncResult& result, Now later) {

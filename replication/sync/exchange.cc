@@ -335,9 +335,9 @@ void Exchange::catch_up(const KeyRef& key) {
     result_.keys_repaired += caught_up.has_new_data || caught_up.is_ahead ? 1 : 0;
   });
   if (is_handoff()) {
-    sync_.catch_ups().invite(key, peer_, now_, then);
+    sync_.key_sync().invite(key, peer_, now_, then);
   } else {
-    sync_.catch_ups().exchange(key, peer_, replica::CatchUps::Await::kBothReplicas, now_, then);
+    sync_.key_sync().exchange(key, peer_, replica::KeySync::Await::kBothReplicas, now_, then);
   }
 }
 

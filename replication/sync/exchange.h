@@ -8,7 +8,7 @@
 #include "replication/entropy/descent.h"
 #include "replication/ports/key_cursor.h"
 #include "replication/ports/key_holder.h"
-#include "replication/replica/catch_ups.h"
+#include "replication/replica/key_sync.h"
 #include "replication/sync/transfer.h"
 
 namespace kindred::sync {

@@ -50,7 +50,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
   const std::vector<NodeId> holders = core_.topology.holders(partition);
   const auto is_up = [this](NodeId node) { return core_.topology.is_up(node); };
   if (holders.empty() || !std::ranges::all_of(holders, is_up)) {
-    handoff.retry_us = now.mono_us + kSyncRetryUs;
+    handoff.retry_us = now.mono_us + kStuckPollUs;
     return;
   }
   const auto next =
@@ -71,7 +71,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
       handoff.confirmed.insert(handoff.receiver);
       resume(partition, handoff, later);
     } else {
-      handoff.retry_us = later.mono_us + kSyncRetryUs;
+      handoff.retry_us = later.mono_us + kStuckPollUs;
     }
   };
   sync_.start(handoff.running, done, now);

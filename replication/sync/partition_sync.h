@@ -7,13 +7,14 @@
 #include <set>
 #include <vector>
 
-#include "replication/replica/catch_ups.h"
+#include "replication/base/timing.h"
+#include "replication/replica/key_sync.h"
 #include "replication/sync/transfer.h"
 
 namespace kindred::sync {
 
 /// How often a bootstrap or handoff that is stuck looks for a way to go on.
-inline constexpr uint64_t kSyncRetryUs = 50'000;
+inline constexpr uint64_t kStuckPollUs = timing::kUrgentResendUs;
 
 /// The progress of a bootstrap or handoff.
 struct SyncProgress {
@@ -28,10 +29,10 @@ struct SyncProgress {
 class PartitionSync {
  public:
   /// The arguments must outlive this object.
-  PartitionSync(core::ShardCore& shard, replica::Replica& local, replica::CatchUps& large)
+  PartitionSync(core::ShardCore& shard, replica::Replica& local, replica::KeySync& keys)
       : core_(shard),
         replica_(local),
-        catch_ups_(large),
+        key_sync_(keys),
         last_number_(static_cast<uint32_t>(shard.config.id_seed)) {}
 
   /// Starts a transfer. `done` is called once, possibly within this call.
@@ -56,7 +57,7 @@ class PartitionSync {
 
   core::ShardCore& core() { return core_; }
   replica::Replica& replica() { return replica_; }
-  replica::CatchUps& catch_ups() { return catch_ups_; }
+  replica::KeySync& key_sync() { return key_sync_; }
 
  private:
   friend class Transfer;
@@ -78,7 +79,7 @@ class PartitionSync {
 
   core::ShardCore& core_;
   replica::Replica& replica_;
-  replica::CatchUps& catch_ups_;
+  replica::KeySync& key_sync_;
   /// It starts at a different value after each restart, so that old replies match no request.
   uint32_t last_number_;
   std::map<uint32_t, std::shared_ptr<Transfer>> transfers_;  // By number.

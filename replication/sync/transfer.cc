@@ -130,13 +130,13 @@ bool Transfer::is_late(Now now) const {
     return false;
   }
   // Congestion extends the timeout only up to a limit, because a full link drops messages.
-  const uint64_t limit_us = heard_us_ + core::LargeWork::kKeyWorkUsMax;
-  if (is_remote_ && is_recent(std::min(core_.busy.reported_us(peer_), limit_us))) {
+  const uint64_t limit_us = heard_us_ + timing::kExtensionUsMax;
+  if (is_remote_ && is_recent(std::min(core_.peers.busy_us(peer_), limit_us))) {
     return false;
   }
   // A large record is answered only at its end, and a retry would take just as long.
   return std::ranges::none_of(requests_, [&](const auto& one) {
-    return is_recent(core_.large_work.progress_us(one.first.first, one.second.key_hash, limit_us));
+    return is_recent(core_.peers.progress_us(one.first.first, one.second.key_hash, limit_us));
   });
 }
 

@@ -10,6 +10,7 @@
 #include <variant>
 
 #include "replication/base/function_ref.h"
+#include "replication/base/timing.h"
 #include "replication/core/shard_core.h"
 
 namespace kindred::sync {
@@ -128,9 +129,10 @@ class Transfer : public std::enable_shared_from_this<Transfer> {
   const uint16_t partition_;
   const NodeId peer_;
   const Epoch epoch_;
-  const bool is_remote_;             // Whether the peer is in another site.
-  uint64_t timeout_us_ = 5'000'000;  // The transfer fails after this long without a reply.
-  Now now_;                          // The time of the current step.
+  const bool is_remote_;  // Whether the peer is in another site.
+  /// The transfer fails after this long without a reply.
+  uint64_t timeout_us_ = timing::kSyncTimeoutUs;
+  Now now_;  // The time of the current step.
   SyncResult result_;
   core::PartitionScanner scanner_;
 

@@ -9,14 +9,10 @@
 #include <vector>
 
 #include "protocol/peer/membership/node_record_codec.h"
-#include "server/config/cluster_directives.h"
-#include "server/config/listening.h"
-#include "server/config/machine.h"
 #include "server/config/resources.h"
+#include "server/config/secrets.h"
 #include "server/log/crash_report.h"
-#include "server/node/daemon.h"
-#include "server/node/disk/backup_files.h"
-#include "server/node/service_manager.h"
+#include "server/node/process.h"
 #include "server/storage/saved_replicas.h"
 
 namespace kindred::node {
@@ -25,8 +21,6 @@ namespace {
 constexpr uint64_t kReadyCheckMs = 20;
 constexpr uint64_t kReadyWaitUsMax = 2'000'000;
 constexpr uint64_t kStopSlackMs = 500;
-/// The interval at which a node compares its libraries and scripts with a random peer.
-constexpr uint64_t kCompareUs = 1'000'000;
 
 /// Returns the number of worker threads. A persistent engine with one instance per worker divides
 /// its data by worker for good, although a log group must be on one worker. It therefore gets one
@@ -55,54 +49,53 @@ std::string client_endpoints(const config::Config& config) {
          (config.unixsocket.empty() ? "" : " and at " + config.unixsocket);
 }
 
-/// Returns an error if the node would evict keys that its own `keyspace` directives exempt.
-std::string check_eviction_exemptions(const config::Config& config, const Keyspaces& committed) {
+/// Fails if the node would evict keys that its own `keyspace` directives exempt.
+Result<> check_eviction_exemptions(const config::Config& config, const Keyspaces& committed) {
   for (const Keyspace& keyspace : config.keyspaces) {
-    if (config::cache_settings(config).evicts() && !keyspace.evict.value_or(true) &&
+    if (config.cache.evicts() && !keyspace.evict.value_or(true) &&
         is_evictable(committed, keyspace.pattern)) {
-      return "keys that match '" + keyspace.pattern +
-             "' would be evicted, because the keyspace directive applies only to a new cluster; "
-             "start without that directive and without maxmemory, run KEYSPACE SET " +
-             keyspace.pattern + " EVICT OFF, and then restore them";
+      return make_error(
+          "keys that match '" + keyspace.pattern +
+          "' would be evicted, because the keyspace directive applies only to a new cluster; "
+          "start without that directive and without maxmemory, run KEYSPACE SET " +
+          keyspace.pattern + " EVICT OFF, and then restore them");
     }
   }
-  return "";
+  return {};
 }
 
 }  // namespace
 
-Node::Node(Setup setup)
-    : version_(std::move(setup.version)),
-      resolvers_(*setup.resolvers),
-      log_(*setup.log),
-      config_(std::make_shared<const config::Config>(std::move(setup.config))),
-      worker_count_(workers_wanted(*config_, setup.engines->find(config_->storage_engine))),
-      storage_(config_, *setup.engines, worker_count_, setup.inherited, log_),
+Node::Node(const config::Config& config, std::string version, const plugins::Registry& engines,
+           const plugins::ResolverRegistry& resolvers, logging::Log& log, const NextRun& inherited)
+    : version_(std::move(version)),
+      resolvers_(resolvers),
+      log_(log),
+      config_(std::make_shared<const config::Config>(config)),
+      worker_count_(workers_wanted(config, engines.find(config.storage_engine))),
+      storage_(config_, engines, worker_count_, inherited, log_),
       record_writer_(workers_.main_loop(), *this, log_,
                      [this](const std::string& bytes) {
                        return storage_.directory().write(kNodeRecordFile, bytes);
                      }),
-      keyspaces_(context_, channel_, membership_, views_, notifications_, resolvers_),
+      keyspaces_(context_, channel_, membership_, notifications_, resolvers_),
       runtime_config_(context_, config_,
                       {channel_, storage_, monitor_, listeners_, membership_, users_, *access_log_,
-                       notifications_, keyspaces_, memory_notices_}) {}
+                       notifications_, health_}) {}
 
-std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
-  std::unique_ptr<Node> node(new Node(std::move(setup)));
-  *error = node->users_.load();
-  if (error->empty()) {
-    *error = node->storage_.open(std::bind_front(&Node::start_users, node.get()),
-                                 std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
-  }
-  if (error->empty()) {
-    logging::set_reported_users(node->users_.current()->names());
-    node->make_components();
-    node->access_log_->set_entries_max(node->config_->acllog_max_len);
-    node->catalog_->load();
-    node->make_workers();
-    *error = node->listen();
-  }
-  return error->empty() ? std::move(node) : nullptr;
+Result<> Node::open() {
+  KINDRED_TRY(users_.load());
+  KINDRED_TRY(storage_.open(std::bind_front(&Node::start_users, this),
+                            std::bind_front(&StorageMonitor::between_chunks, &monitor_)));
+  logging::set_reported_users(users_.current()->names());
+  make_components();
+  access_log_->set_entries_max(config_->acllog_max_len);
+  catalog_->load();
+  make_workers();
+  channel_.require_secret(users_.current()->is_restricted());
+  channel_.open(*dispatcher_);
+  KINDRED_TRY(listeners_.listen());
+  return admin_.emplace(context_, listeners_, users_, *status_).open();
 }
 
 int Node::run() {
@@ -117,9 +110,9 @@ int Node::run() {
   checkpoints_->stop_thread();
   background_.reset();
   const bool may_have_lost_writes = next_run_ && next_run_->replicas_bootstrapping;
-  const std::string error = storage_.close(!state_.has_failed && !may_have_lost_writes);
-  if (!error.empty() && !may_have_lost_writes) {
-    log_.warning(error);
+  const Result<> closed = storage_.close(!state_.has_failed && !may_have_lost_writes);
+  if (!closed && !may_have_lost_writes) {
+    log_.warning(closed.error());
     state_.has_failed = true;
   }
   if (!config_->pidfile.empty()) {
@@ -132,21 +125,22 @@ int Node::run() {
 }
 
 /// Applies the stored users. Returns an error if the node may not connect to the other members.
-std::string Node::start_users(const membership::NodeRecord& record) {
+Result<> Node::start_users(const membership::NodeRecord& record) {
   users_.start(record.cluster_config.get());
   if (!has_other_members(record)) {
-    return "";
+    return {};
   }
   const bool is_exposed =
       users_.current()->is_restricted() && config_->cluster_secret.value.empty();
-  return std::string(is_exposed ? config::kUsersNeedSecret
-                                : config::why_peer_port_is_closed(*config_));
+  const std::string why(is_exposed ? config::kUsersNeedSecret
+                                   : config::why_peer_port_is_closed(*config_));
+  return why.empty() ? Result<>() : make_error(why);
 }
 
 // Creates the components that need the open data directory.
 void Node::make_components() {
   TaskRunner& tasks = *this;
-  catalog_.emplace(storage_.directory(), channel_, tasks, log_, [this] {
+  catalog_.emplace(storage_.directory(), channel_.surveys(), tasks, log_, [this] {
     workers_.post_to_all(
         [](worker::Worker& worker) { worker.hub().scripts().engine().close_idle_runners(); });
   });
@@ -169,16 +163,12 @@ void Node::make_components() {
   sources.scripts_file = [this] { return catalog_->file_contents(catalog::CatalogKind::kScripts); };
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
-  queries_.emplace(context_, channel_, views_, *backups_);
-  queries_->serve(peer::SurveyTopic::kLibraries,
-                  std::bind_front(&CatalogService::confirm_libraries, &*catalog_));
-  local_reporter_.emplace(context_, *queries_,
-                          LocalReporter::Sources{version_, started_us_, membership_.state(),
-                                                 health_, *backups_, channel_});
-  cluster_reporter_.emplace(context_, *queries_, membership_.state(), health_.state());
-  dispatcher_.emplace(context_, channel_,
-                      PeerDispatcher::Receivers{data_frames_, membership_, health_, *queries_,
-                                                notifications_, *catalog_, memory_notices_});
+  local_reporter_.emplace(
+      context_, LocalReporter::Sources{version_, started_us_, membership_.state(), health_,
+                                       *backups_, channel_});
+  cluster_reporter_.emplace(context_, channel_.surveys(), views_, membership_.state(),
+                            health_.state());
+  dispatcher_.emplace(context_, channel_, membership_, *catalog_);
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
                                       *checkpoints_, *backups_, listeners_, *catalog_,
@@ -190,7 +180,7 @@ void Node::make_workers() {
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
-      membership_,   health_, *queries_,       *cluster_reporter_, keyspaces_, notifications_,
+      membership_,   health_, *backups_,       *cluster_reporter_, keyspaces_, notifications_,
       *checkpoints_, users_,  runtime_config_, *status_,           *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
     log_.write_limited(static_cast<config::LogVerbosity>(level), text);
@@ -204,14 +194,6 @@ void Node::make_workers() {
     hub.share_scripts(catalog_->store(), log_script);
     hub.set_users(users_.current());
   }
-}
-
-std::string Node::listen() {
-  channel_.require_secret(users_.current()->is_restricted());
-  channel_.open(*dispatcher_);
-  const std::string error = listeners_.listen();
-  admin_.emplace(context_, listeners_, users_, *status_);
-  return error.empty() ? admin_->open() : error;
 }
 
 void Node::start() {
@@ -282,7 +264,7 @@ void Node::finish_startup_scan(const storage::Inventory& inventory) {
     // Make `membership_` call membership_stepped(), which checks whether the node can now serve
     // clients.
     membership_.replicas_changed();
-    data_frames_.open();
+    dispatcher_->open_for_data();
   }
 }
 
@@ -342,35 +324,32 @@ void Node::stop() {
   listeners_.close();
   // Shut down in two phases. A command in progress on one worker may need keys that belong to
   // another, so no worker may refuse requests until all workers have finished their commands.
-  stop_workers(&worker::WorkerShutdown::finish_in_flight, [this] {
-    health_.announce_stop([this] {
-      stop_workers(&worker::WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
-    });
+  stop_workers(&worker::Worker::finish_in_flight, [this] {
+    health_.announce_stop(
+        [this] { stop_workers(&worker::Worker::drain, [this] { workers_.main_loop().stop(); }); });
   });
 }
 
 /// Runs one shutdown phase on every worker, then calls `next` on worker 0.
-void Node::stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+void Node::stop_workers(void (worker::Worker::*phase)(uint64_t, std::function<void()>),
                         const std::function<void()>& next) {
   const uint64_t timeout_ms = config_->request_timeout_ms + kStopSlackMs;
-  workers_.await_all(
-      [phase, timeout_ms](worker::Worker& worker, const auto& done) {
-        (worker.shutdown().*phase)(timeout_ms, done);
-      },
-      next);
+  workers_.await_all([phase, timeout_ms](worker::Worker& worker,
+                                         const auto& done) { (worker.*phase)(timeout_ms, done); },
+                     next);
 }
 
 void Node::restart_node(const NextRun& next, const std::string& why) {
   if (next_run_ || state_.is_stopping || state_.has_failed) {
     return;
   }
-  if (const std::string why_not = storage_.why_not_salvage(channel_.cluster_config().get());
-      next.salvages && !why_not.empty()) {
+  if (const Result<> allowed = storage_.check_may_salvage(channel_.cluster_config().get());
+      next.salvages && !allowed) {
     // A running node continues, because only the reads of the damaged parts fail.
     if (scans_missing_ != 0) {
-      fatal(why + "; " + why_not);
+      fatal(why + "; " + allowed.error());
     } else if (!std::exchange(has_logged_damage_, true)) {
-      log_.warning(why + "; " + why_not);
+      log_.warning(why + "; " + allowed.error());
     }
     return;
   }
@@ -392,7 +371,8 @@ void Node::save_trees() {
   const plugins::Status status =
       storage::save_replicas(storage_.engine_of(0), mark, [this](uint16_t partition) {
         const uint8_t owner = workers_.main().state().worker_of(partition);
-        return workers_[owner].shard_host().saved_replica(partition);
+        worker::ShardDriver* driver = workers_[owner].driver();
+        return driver != nullptr ? driver->saved_replica(partition) : std::nullopt;
       });
   if (!status.ok()) {
     log_.warning("Could not save the Merkle trees, so the next startup will scan all records: " +
@@ -408,9 +388,9 @@ void Node::cluster_changed(const membership::ClusterConfig* before, bool replica
     runtime_config_.adopt_cluster_settings();
   }
   if (is_first) {
-    const std::string error = check_eviction_exemptions(*config_, cluster_config()->keyspaces);
-    if (!error.empty()) {
-      fatal(error);
+    if (const Result<> exempt = check_eviction_exemptions(*config_, cluster_config()->keyspaces);
+        !exempt) {
+      fatal(exempt.error());
     }
   }
   if (is_first || before->users != channel_.cluster_config()->users) {
@@ -434,7 +414,7 @@ void Node::alive_changed(NodeId member, bool is_up) {
       catalog_->resync(member);
     } else {
       channel_.links().drop_large(*address);
-      memory_notices_.member_down(member);
+      health_.member_down(member);
     }
   }
   workers_.run_on_all([member, is_up](worker::Worker& worker) { worker.set_alive(member, is_up); });
@@ -463,9 +443,16 @@ void Node::membership_stepped() {
       ready_timer_.start(0, kReadyCheckMs);
     }
   }
+  std::vector<survey::Peer> peers;
+  for (const membership::MemberView& member : membership_.state().others()) {
+    peers.push_back({member.id, member.is_up, member.distance.is_remote()});
+  }
+  if (channel_.surveys().set_members(channel_.self_id(), std::move(peers))) {
+    notifications_.peers_changed();
+  }
+  notifications_.set_distance(membership_.state().farthest_us());
   health_.refresh();
-  refresh_notifications_peers();
-  compare_catalogs();
+  catalog_->compare_periodically();
 }
 
 void Node::left(std::string_view why, bool restarts_empty) {
@@ -480,31 +467,6 @@ void Node::fatal(std::string_view text) {
   log_.warning("Fatal: " + std::string(text));
   state_.has_failed = true;
   workers_.main_loop().stop();
-}
-
-void Node::refresh_notifications_peers() {
-  std::vector<notifications::NotificationPeer> peers;
-  for (const membership::MemberView& member : membership_.state().others()) {
-    peers.push_back({member.id, member.is_up, member.distance.is_remote()});
-  }
-  notifications_.set_peers(std::move(peers));
-  notifications_.set_distance(membership_.state().farthest_us());
-}
-
-/// Compares libraries and scripts with a random peer, to recover updates that were missed while a
-/// link or node was down.
-void Node::compare_catalogs() {
-  const uint64_t now_us = io::Loop::mono_us();
-  if (now_us < catalogs_compared_us_ + kCompareUs ||
-      channel_.cluster_config()->members.size() == 1) {
-    return;
-  }
-  catalogs_compared_us_ = now_us;
-  const std::vector<NodeId> live_peers = channel_.live_peers();
-  if (!live_peers.empty()) {
-    const NodeId peer = live_peers[io::random_number() % live_peers.size()];
-    catalog_->compare_with(peer);
-  }
 }
 
 void Node::publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) {

@@ -10,12 +10,9 @@
 
 #include "server/node/admin_port.h"
 #include "server/node/catalog_service.h"
-#include "server/node/cluster/cluster_queries.h"
-#include "server/node/cluster/data_frame_router.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/memory_notices.h"
 #include "server/node/cluster/peer_channel.h"
 #include "server/node/cluster/peer_dispatcher.h"
 #include "server/node/cluster/view_publisher.h"
@@ -41,19 +38,13 @@ namespace kindred::node {
 /// shutdown. Each process has one, which runs on the main thread together with worker 0.
 class Node final : private MembershipListener, private TaskRunner, private UserDirectoryPorts {
  public:
-  struct Setup {
-    config::Config config;
-    std::string version;
-    /// The two registries and the log must outlive the node.
-    const plugins::Registry* engines = nullptr;
-    const plugins::ResolverRegistry* resolvers = nullptr;
-    logging::Log* log = nullptr;
-    NextRun inherited;
-  };
+  /// The two registries and the log must outlive the node.
+  Node(const config::Config& config, std::string version, const plugins::Registry& engines,
+       const plugins::ResolverRegistry& resolvers, logging::Log& log, const NextRun& inherited);
 
-  /// Locks the data directory, opens the engine and starts listening. Returns null and sets `error`
-  /// on failure.
-  static std::unique_ptr<Node> open(Setup setup, std::string* error);
+  /// Locks the data directory, opens the engine and starts listening. After a failure, the node can
+  /// only be destroyed.
+  Result<> open();
   /// Serves requests until SIGTERM, SIGINT or SHUTDOWN, or until the node leaves its cluster.
   /// Returns the process exit code.
   int run();
@@ -63,13 +54,10 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   const config::Config& current_config() const { return *config_; }
 
  private:
-  explicit Node(Setup setup);
-
   // Startup, in order.
-  std::string start_users(const membership::NodeRecord& record);
+  Result<> start_users(const membership::NodeRecord& record);
   void make_components();
   void make_workers();
-  std::string listen();
   void start();
   void write_pidfile();
   /// Runs on the thread of `worker`, once it has its first cluster configuration.
@@ -81,7 +69,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
 
   // Shutdown.
   void stop();
-  void stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+  void stop_workers(void (worker::Worker::*phase)(uint64_t, std::function<void()>),
                     const std::function<void()>& next);
   void restart_node(const NextRun& next, const std::string& why);
   void save_trees();
@@ -94,8 +82,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void membership_stepped() override;
   void left(std::string_view why, bool restarts_empty) override;
   void fatal(std::string_view text) override;
-  void refresh_notifications_peers();
-  void compare_catalogs();
 
   // TaskRunner and UserDirectoryPorts.
   bool has_background_thread() const override { return background_.has_value(); }
@@ -108,14 +94,13 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
     return channel_.cluster_config();
   }
-  void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit,
-                           MembershipHost::ChangeDone done) override {
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
   void publish_users(std::shared_ptr<const access::Users> users, access::Replacement why) override;
   bool has_peers() override;
   void once_known(uint64_t epoch, const std::function<void()>& done) override {
-    keyspaces_.once_known(epoch, done);
+    membership_.once_known(epoch, done);
   }
 
   const std::string version_;
@@ -136,16 +121,14 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   UserDirectory users_{config_, *this, *this, log_};
   PeerChannel channel_{context_};
   Listeners listeners_{context_, channel_, users_};
-  DataFrameRouter data_frames_{workers_, channel_};
   StorageMonitor monitor_{context_, storage_, channel_, std::bind_front(&Node::restart_node, this)};
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};
   HealthHost health_{context_, channel_, membership_.state(), [this] { views_.refresh(); }};
   ViewPublisher views_{context_, channel_, membership_.state(), health_.state()};
   NotificationService notifications_{
-      workers_, shared_, channel_,
+      workers_, shared_, channel_.surveys(),
       std::bind_front(&RuntimeConfig::adopt_event_classes, &runtime_config_)};
-  MemoryNotices memory_notices_{context_, channel_};
   KeyspaceChanges keyspaces_;
   RuntimeConfig runtime_config_;
 
@@ -153,7 +136,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::optional<CatalogService> catalog_;
   std::optional<Checkpoints> checkpoints_;
   std::optional<Backups> backups_;
-  std::optional<ClusterQueries> queries_;
   std::optional<LocalReporter> local_reporter_;
   std::optional<ClusterReporter> cluster_reporter_;
   std::optional<PeerDispatcher> dispatcher_;
@@ -166,7 +148,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   uint64_t startup_scan_done_us_ = 0;
   /// The number of replicas restored at startup without scanning their records.
   uint64_t restored_replicas_ = 0;
-  uint64_t catalogs_compared_us_ = 0;
   std::optional<NextRun> next_run_;
   bool has_logged_damage_ = false;
   std::optional<io::BackgroundThread> background_;

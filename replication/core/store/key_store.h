@@ -5,21 +5,31 @@
 
 #include <algorithm>
 #include "replication/core/expiry/expiry_index.h"
-#include "replication/core/expiry/field_expiry_queue.h"
 #include "replication/core/group_logs.h"
 #include "replication/core/hints/hint_tracker.h"
 #include "replication/core/replicas/round_marks.h"
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/damaged_keys.h"
-#include "replication/core/store/key_observer.h"
 #include "replication/core/store/local_key_state.h"
-#include "replication/core/store/prepared_write.h"
 #include "replication/core/store/storage_health.h"
-#include "replication/core/waiting/awaited_keys.h"
 #include "replication/ports/key_holder.h"
+#include "replication/ports/key_usage.h"
 #include "replication/ports/large_ports.h"
 
 namespace kindred::core {
+
+/// Follows the keys of a shard for the purpose of eviction. The methods run on the shard's thread,
+/// and must not start requests or store keys.
+class KeyObserver {
+ public:
+  virtual void on_key_changed(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                              uint64_t now_ms) = 0;
+  /// Returns the usage of a key that was last written at the cluster time `written_ms`.
+  virtual KeyUsage usage_of(const KeyRef& key, uint64_t written_ms, uint64_t now_ms) const = 0;
+
+ protected:
+  ~KeyObserver() = default;
+};
 
 /// Loads and stores the keys of the local replicas. Each write also updates what is derived from
 /// the keys: counts, Merkle trees and the expiry index.
@@ -36,7 +46,6 @@ class KeyStore {
     LocalReplicas& replicas;
     RoundMarks& round_marks;
     KeyChanges& key_changes;
-    AwaitedKeys& awaited;
     ExpiryIndex& expiries;
     FieldExpiryQueue& field_expiries;
     HintTracker& hints;
@@ -55,6 +64,12 @@ class KeyStore {
   /// Encodes the state into a Value that owns its bytes.
   [[nodiscard]] Value encode_owned(const KeyRef& key, const State& state) {
     return Value::kept(parts_.ports.encode(key, state));
+  }
+  /// Decodes a record that a peer has sent. A corrupt one is counted in the metrics.
+  [[nodiscard]] bool decode_received(const KeyRef& key, std::string_view record, State* state) {
+    const bool ok = parts_.ports.decode(key, record, state);
+    parts_.metrics.damaged_records_received += ok ? 0 : 1;
+    return ok;
   }
   /// Loads a key without blocking and removes flushed versions. Returns kLoaded, kPending or
   /// kFailed. A corrupt record is quarantined and reported as kFailed. After kPending, use
@@ -124,6 +139,9 @@ class KeyStore {
            : parts_.large.has_space_for(bytes) ? OutcomeCode::kOk
                                                : OutcomeCode::kNoSpaceForRecord;
   }
+  /// Handles a pending store that has failed. The replica or hint gives up its writer id (actor),
+  /// because later writes under that id would imply that the lost one is stored.
+  void note_failed_store(const KeyRef& key);
   /// Handles a corrupt record. A hint is set aside at once. Otherwise the replica has lost data and
   /// is copied again from the others, and loads of the key fail until discard() is called.
   void quarantine(const KeyRef& key);
@@ -143,8 +161,6 @@ class KeyStore {
   template <typename Store>
   StoreStatus commit_by(const KeyRef& requested, const KeyStats& before, const KeyStats& after,
                         size_t bytes, StoreToken token, Now now, Store store);
-  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
-                   StoreToken token, Now now);
 
   const Parts parts_;
   KeyObserver* observer_ = nullptr;

@@ -2,15 +2,28 @@
 
 #include <memory>
 
-#include "replication/core/store/key_store.h"
+#include "replication/base/timing.h"
+#include "replication/core/shard_core.h"
 
 namespace kindred::core {
 
-namespace {
-
-constexpr uint64_t kProgressIntervalUs = 50'000;
-
-}  // namespace
+void encode_later(ShardCore& core, uint64_t key_hash, State state,
+                  std::function<void(const Value& record, Now now)> then) {
+  state.own();
+  const size_t bytes = value_bytes(state) + state.siblings.size() * sizeof(Sibling);
+  const auto record = std::make_shared<Value>();
+  // The state is destroyed on the background thread too.
+  auto encode = [key_hash, record,
+                 input = std::make_shared<State>(std::move(state))](const auto& make_record) {
+    *record = make_record(key_hash, std::exchange(*input, {}));
+  };
+  auto finish = [&core, key_hash, record, then = std::move(then)](Now now) {
+    core.now_ms = now.cluster_ms;
+    core.large.adopt_encoded(key_hash, *record);
+    then(*record, now);
+  };
+  core.large.run_in_background({key_hash, bytes, std::move(encode), std::move(finish)});
+}
 
 void PageWork::run(const KeyRef& key, SharedCollection source, Work work, Callback then, Now now) {
   if (try_now(work)) {
@@ -49,7 +62,7 @@ void PageWork::tick(Now now) {
   if (now.mono_us < report_at_us_) {
     return;
   }
-  report_at_us_ = now.mono_us + kProgressIntervalUs;
+  report_at_us_ = now.mono_us + timing::kProgressIntervalUs;
   const auto recent = running_.upper_bound(std::exchange(counter_at_report_, counter_));
   for (auto work = running_.begin(); work != recent; ++work) {
     large_.note_progress(work->second.key.hash());

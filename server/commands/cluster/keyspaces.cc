@@ -10,7 +10,7 @@
 #include "server/commands/handlers.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/service/keyspace_request.h"
+#include "server/session/service/admin_requests.h"
 #include "server/session/task.h"
 #include "server/session/transactions/together_advisor.h"
 
@@ -71,8 +71,8 @@ void run_keyspace_set(Call& call) {
     return call.error("ERR " + error);
   }
   if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
-    if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
-      return call.error(unknown);
+    if (const Result<> known = check_datacenter(*call.service().cluster(), site); !known) {
+      return call.error(known.error());
     }
   }
   change_keyspaces(call, request);
@@ -157,7 +157,7 @@ void write_advice(Call& call, const session::SurveyResult& result) {
 }
 
 void run_keyspace_advice(Call& call) {
-  survey_nodes(call, peer::SurveyTopic::kColocation, "", write_advice);
+  survey_nodes(call, survey::Topic::kColocation, "", write_advice);
 }
 
 constexpr CommandFlags kKeyspaceQueryFlags = {CommandFlag::kAdmin, CommandFlag::kStale};

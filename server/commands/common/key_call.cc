@@ -6,10 +6,15 @@
 #include <vector>
 
 #include "protocol/command/command_table.h"
-#include "protocol/resp/number.h"
+#include "protocol/resp/reply_parser.h"
+#include "replication/base/assert.h"
+#include "replication/types/collections/contents.h"
+#include "replication/types/collections/named_elements.h"
+#include "replication/types/data_type.h"
+#include "replication/types/items.h"
+#include "replication/types/packing.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/common/steps.h"
 #include "server/session/command_traits.h"
 
 namespace kindred::commands {
@@ -53,6 +58,14 @@ Operation describe_current(Call& call) {
                   &spec, call.args());
 }
 
+resp::ReplyElement first_reply_element(const Outcome& outcome) {
+  std::string_view reply = outcome.value.bytes();
+  resp::ReplyElement element;
+  return resp::take_reply_element(&reply, &element) == resp::ReplyStatus::kReply
+             ? element
+             : resp::ReplyElement();
+}
+
 /// Copies the arguments on a background thread.
 Async<> run_large_on_key(Call& call) {
   types::Command command = current_command(call);
@@ -71,6 +84,58 @@ Async<> run_large_on_key(Call& call) {
   operation.value = bytes;
   Outcome outcome = co_await execute(call, operation);
   render_reply(call, outcome);
+}
+
+void measure_step(KeyCall& call) {
+  types::Key& key = call.key();
+  const Sibling* const found = key.shown();
+  const uint64_t elements = found == nullptr ? 0
+                            : found->type == kTypeString
+                                ? 1
+                                : types::NamedElements(key, found->type).size();
+  call.set_result(Value::taken(types::pack_fields(elements, key.stored_bytes())));
+}
+
+void contents_step(KeyCall& call) {
+  call.set_result(types::contents_of(call.key()));
+}
+
+void replace_step(KeyCall& call) {
+  constexpr uint64_t kItemOverheadBytes = 64;
+  Replacement replacement;
+  types::PackedDecoder(call.arg(0))
+      .read(&replacement.type, &replacement.expire_at_ms, &replacement.only_if_absent);
+  if (!replacement.only_if_absent || call.key().shown() == nullptr) {
+    const std::vector<std::string_view> items = types::split_items(call.arg(1));
+    types::replace_contents(call.key(), replacement.type, items, replacement.expire_at_ms);
+    call.add_memory(kItemOverheadBytes * items.size());
+  }
+}
+
+struct Step {
+  std::string_view name;
+  KeyHandler run;
+  size_t arguments;
+  bool writes;
+};
+constexpr Step kSteps[] = {
+    {"+measure", measure_step, 0, false},
+    {"+contents", contents_step, 0, false},
+    {"+replace", replace_step, 2, true},
+    {"+find-members", find_members_step, 2, false},
+    {"+scan-members", scan_members_step, 1, false},
+    {"+pop", pop_step, 1, true},
+    {"+read-bitfield", read_bitfield_step, 1, false},
+    {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
+    {"+check-group", check_group_step, 2, false},
+    {"+read-group", read_group_step, 4, true},
+    {"+put-version", put_version_step, 2, true},
+    {"+remove-version", remove_version_step, 1, true},
+};
+
+const Step* find_step(std::string_view name) {
+  const Step* const found = std::ranges::find(kSteps, name, &Step::name);
+  return found != std::end(kSteps) ? found : nullptr;
 }
 
 }  // namespace
@@ -194,18 +259,41 @@ Operation own_read_operation(Call& call, size_t key_index) {
 }
 
 std::optional<int64_t> integer_reply(const Outcome& outcome) {
-  const std::string_view reply = outcome.value.bytes();
-  return reply.starts_with(':') ? resp::parse_int64(reply.substr(1, reply.size() - 3))
-                                : std::nullopt;
+  const resp::ReplyElement reply = first_reply_element(outcome);
+  return reply.type == resp::ReplyType::kInteger ? std::optional(reply.integer) : std::nullopt;
 }
 
 std::optional<std::string_view> bulk_reply(const Outcome& outcome) {
-  const std::string_view reply = outcome.value.bytes();
-  if (!reply.starts_with('$') || reply.starts_with("$-")) {
-    return std::nullopt;
-  }
-  const size_t first = reply.find('\n') + 1;
-  return reply.substr(first, reply.size() - first - 2);
+  const resp::ReplyElement reply = first_reply_element(outcome);
+  return reply.type == resp::ReplyType::kBulk ? std::optional(reply.text) : std::nullopt;
+}
+
+std::string_view name_of_step(KeyHandler step) {
+  const Step* const found = std::ranges::find(kSteps, step, &Step::run);
+  KINDRED_ASSERT(found != std::end(kSteps), "Every step is listed in kSteps.");
+  return found->name;
+}
+
+Operation measure_operation(Call& call, const KeyRef& key) {
+  return step_operation(call, key, measure_step);
+}
+
+MeasuredKey measured_key(const Outcome& outcome) {
+  MeasuredKey size;
+  types::PackedDecoder(outcome.value.bytes()).read(&size.elements, &size.bytes);
+  return size;
+}
+
+Operation contents_operation(Call& call, const KeyRef& key) {
+  Operation read = step_operation(call, key, contents_step);
+  read.flags |= op_flag::kWantContents;
+  return read;
+}
+
+Operation replace_operation(const Replacement& replacement, std::string_view items) {
+  const std::string options =
+      types::pack_fields(replacement.type, replacement.expire_at_ms, replacement.only_if_absent);
+  return operation_for(KeyRef(), {name_of_step(replace_step), {options, items}});
 }
 
 }  // namespace kindred::commands

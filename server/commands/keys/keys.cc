@@ -1,18 +1,24 @@
 #include <algorithm>
-#include <limits>
+#include <array>
+#include <functional>
+#include <map>
 #include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/core/replica_group.h"
 #include "replication/types/data_type.h"
-#include "server/commands/common/gather.h"
+#include "server/commands/common/async.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
-#include "server/commands/keys/wait.h"
+#include "server/session/connection/write_history.h"
 
 namespace kindred::commands {
-
 namespace {
 
 void render_whether_found(Call& call, Outcome& outcome) {
@@ -52,70 +58,49 @@ void render_expiry(Call& call, Outcome& outcome) {
 }
 
 /// Implements DEL and UNLINK for several keys.
-class DeleteMany final : public Gather {
- public:
-  DeleteMany() : Gather(1, 1) {}
-
- private:
-  void prepare(size_t, Operation* operation) override {
-    types::pack_change(types::string_change::Delete{}, operation);
+Async<> delete_keys(Call& call) {
+  int64_t deleted = 0;
+  const GatherOptions options;
+  const auto prepare = [](size_t, Operation* removal) {
+    types::pack_change(types::string_change::Delete{}, removal);
+  };
+  const auto take = [&deleted](size_t, Outcome& outcome) { deleted += outcome.integer; };
+  const bool is_done = co_await gather(call, options, prepare, take);
+  if (is_done) {
+    call.reply().integer(deleted);
   }
-  void take(Call&, size_t, Outcome& outcome) override { deleted_ += outcome.integer; }
-  void finish(Call& call) override { call.reply().integer(deleted_); }
-
-  int64_t deleted_ = 0;
-};
-
-/// Implements EXISTS and TOUCH for several keys. A repeated key is counted each time.
-class CountMany final : public Gather {
- public:
-  CountMany() : Gather(1, 1) {}
-
- private:
-  void begin(Call&) override { skip_repeats(); }
-  void prepare(size_t, Operation* operation) override {
-    operation->kind = OpKind::kRead;
-    operation->flags = op_flag::kWithoutValues;
-  }
-  void take(Call& call, size_t part, Outcome& outcome) override {
-    if (found_sibling(outcome, call.now_ms()) != nullptr) {
-      found_ += static_cast<int64_t>(repeats().times(part));
-    }
-  }
-  void finish(Call& call) override { call.reply().integer(found_); }
-
-  int64_t found_ = 0;
-};
-
-/// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
-bool* expire_condition(std::string_view text, types::string_change::ExpireConditions* terms) {
-  return is_word(text, "nx")   ? &terms->if_none
-         : is_word(text, "xx") ? &terms->if_any
-         : is_word(text, "gt") ? &terms->if_later
-         : is_word(text, "lt") ? &terms->if_earlier
-                               : nullptr;
 }
 
-/// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
-bool expire_conditions(Call& call, types::string_change::ExpireConditions* terms) {
-  for (size_t i = 3; i < call.arg_count(); ++i) {
-    bool* const term = expire_condition(call.arg(i), terms);
-    if (term == nullptr) {
-      call.error("ERR Unsupported option " +
-                 std::string(call.arg(i).substr(0, call.arg(i).find('\0'))));
-      return false;
-    }
-    *term = true;
+/// Implements EXISTS and TOUCH for several keys. A repeated key is counted each time.
+Async<> count_existing_keys(Call& call) {
+  size_t found = 0;
+  const GatherOptions options{.repeats = Repeats(call.args().subspan(1))};
+  const auto prepare = [](size_t, Operation* read) { read->flags = op_flag::kWithoutValues; };
+  const auto take = [&](size_t key, Outcome& outcome) {
+    found += found_sibling(outcome, call.now_ms()) != nullptr ? options.repeats.times(key) : 0;
+  };
+  const bool is_read = co_await gather(call, options, prepare, take);
+  if (is_read) {
+    call.reply().integer(static_cast<int64_t>(found));
   }
-  if (terms->if_none && (terms->if_any || terms->if_later || terms->if_earlier)) {
-    call.error("ERR NX and XX, GT or LT options at the same time are not compatible");
-    return false;
+}
+
+void read_expire_conditions(ArgumentReader& args, types::string_change::ExpireConditions* terms) {
+  const Keyword<bool*> conditions[] = {{"nx", &terms->if_none},
+                                       {"xx", &terms->if_any},
+                                       {"gt", &terms->if_later},
+                                       {"lt", &terms->if_earlier}};
+  while (const auto condition = args.take(conditions)) {
+    **condition = true;
   }
-  if (terms->if_later && terms->if_earlier) {
-    call.error("ERR GT and LT options at the same time are not compatible");
-    return false;
+  if (args.has_more()) {
+    const std::string_view word = args.next();
+    args.fail("ERR Unsupported option " + std::string(word.substr(0, word.find('\0'))));
   }
-  return true;
+  args.require(!terms->if_none || !(terms->if_any || terms->if_later || terms->if_earlier),
+               "ERR NX and XX, GT or LT options at the same time are not compatible");
+  args.require(!terms->if_later || !terms->if_earlier,
+               "ERR GT and LT options at the same time are not compatible");
 }
 
 /// Reads a key's metadata without its value.
@@ -140,16 +125,15 @@ void run_persist(Call& call) {
 void run_expire(Call& call) {
   const CommandId id = call.spec().id;
   types::string_change::Expire expire;
-  if (!expire_conditions(call, &expire.terms)) {
-    return;
-  }
-  const auto given = integer_argument(call, 2);
-  if (!given) {
+  ArgumentReader args(call, 3);
+  read_expire_conditions(args, &expire.terms);
+  const int64_t given = args.at(2).integer();
+  if (args.failed()) {
     return;
   }
   const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
                           .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
-  const auto at_ms = absolute_ms(*given, kind, call.now_ms());
+  const auto at_ms = absolute_ms(given, kind, call.now_ms());
   if (!at_ms) {
     return call.error(invalid_expire_error(call.spec()));
   }
@@ -159,33 +143,328 @@ void run_expire(Call& call) {
 }
 
 void run_del(Call& call) {
-  if (call.arg_count() == 2) {
-    call.submit(call.modification(types::string_change::Delete{}), render_integer);
-    return;
-  }
-  call.start(std::make_unique<DeleteMany>());
+  call.arg_count() == 2
+      ? call.submit(call.modification(types::string_change::Delete{}), render_integer)
+      : run_async<delete_keys>(call);
 }
 
 void run_exists(Call& call) {
-  if (call.arg_count() == 2) {
-    read_key_metadata(call, render_whether_found);
-    return;
+  call.arg_count() == 2 ? read_key_metadata(call, render_whether_found)
+                        : run_async<count_existing_keys>(call);
+}
+
+// --- COPY, MOVE, RENAME and RENAMENX ---
+
+// These commands always run atomically at a partition leader. Each first performs the step that can
+// fail, such as writing RENAME's destination, so a failed command changes nothing.
+
+constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
+
+/// The destination of a copy.
+struct CopyTarget {
+  uint8_t database = 0;
+  size_t argument = 2;
+  bool only_if_absent = false;
+};
+
+enum class Copied : uint8_t { kFailed, kNoSource, kTargetExists, kDone };
+
+/// Checks the condition of a copy without reading the value.
+Async<Copied> check_target(Call& call, KeyRef target) {
+  std::array reads = {call.operation(OpKind::kRead, 1), Operation()};
+  reads[1].key = target;
+  reads[0].flags = reads[1].flags = op_flag::kWithoutValues;
+  const std::vector<Outcome> found = co_await execute_all(call, reads);
+  co_return any_failed(call, found)                   ? Copied::kFailed
+  : found_sibling(found[0], call.now_ms()) == nullptr ? Copied::kNoSource
+  : found_sibling(found[1], call.now_ms()) != nullptr ? Copied::kTargetExists
+                                                      : Copied::kDone;
+}
+
+/// Copies the value and expiry time of the key in argument 1 to another key. With kFailed, it has
+/// written an error reply.
+Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
+  const auto target_key = [&] {
+    return call.hub().gateway().layout().client_key(target.database, call.arg(target.argument));
+  };
+  if (target.only_if_absent) {
+    const Copied checked = co_await check_target(call, target_key());
+    if (checked != Copied::kDone) {
+      co_return checked;
+    }
   }
-  call.start(std::make_unique<CountMany>());
+  const Outcome source = co_await execute(call, contents_operation(call, call.key(1)));
+  const Sibling* const found = found_sibling(source, call.now_ms());
+  if (call.failed(source) || found == nullptr) {
+    co_return source.code == OutcomeCode::kOk ? Copied::kNoSource : Copied::kFailed;
+  }
+
+  const auto write = std::make_shared<Operation>();
+  if (found->type != kTypeString) {
+    const Replacement replacement{found->type, found->expire_at_ms, target.only_if_absent};
+    const auto encode = [write, replacement, items = source.value] {
+      *write = replace_operation(replacement, items.bytes());
+    };
+    co_await compute(call, source.value.size(), encode);
+    write->tag = current_request();
+  } else {
+    if (deletes_source) {
+      // That would destroy the siblings that the copy lacks. An empty SETRANGE writes nothing, but
+      // fails if the keyspace leaves those siblings for the application to resolve.
+      const Operation probe = call.modification(types::string_change::SetRange{});
+      const Outcome probed = co_await execute(call, probe);
+      if (call.failed(probed)) {
+        co_return Copied::kFailed;
+      }
+    }
+    write->kind = target.only_if_absent ? OpKind::kModify : OpKind::kSet;
+    write->modification = target.only_if_absent ? Modification::kSet : Modification::kNone;
+    write->flags = target.only_if_absent ? op_flag::kIfAbsent : OpFlags{0};
+    write->value = source.value;
+    write->expire_at_ms = found->expire_at_ms;
+  }
+  write->key = target_key();
+  const Outcome written = co_await execute(call, *write);
+  co_return call.failed(written)              ? Copied::kFailed
+  : target.only_if_absent && !written.applied ? Copied::kTargetExists
+                                              : Copied::kDone;
+}
+
+/// Implements RENAME, RENAMENX and MOVE.
+Async<> move_key(Call& call, CopyTarget target) {
+  Copied copied = Copied::kFailed;
+  if (target.database == call.session().database() && call.arg(1) == call.arg(target.argument)) {
+    copied = co_await check_target(call, call.key(1));
+  } else {
+    copied = co_await copy_value(call, target, /*deletes_source=*/true);
+  }
+  if (copied == Copied::kDone) {
+    const Operation removal = call.modification(types::string_change::Delete{});
+    const Outcome removed = co_await execute(call, removal);
+    if (failed_midway(call, removed)) {
+      co_return;
+    }
+  }
+  if (copied == Copied::kNoSource && call.spec().id != CommandId::kMove) {
+    call.error(error_text::kNoSuchKey);
+  } else if (copied != Copied::kFailed) {
+    target.only_if_absent ? call.reply().integer(copied == Copied::kDone ? 1 : 0)
+                          : call.reply().ok();
+  }
+}
+
+Async<> rename_key(Call& call) {
+  return move_key(call, {call.session().database(), 2, call.spec().id == CommandId::kRenamenx});
+}
+
+Async<> move_to_database(Call& call) {
+  ArgumentReader args(call, 2);
+  const CopyTarget target{read_database(call, args), 1, true};
+  args.require(target.database != call.session().database(), kSameObjects);
+  if (!args.failed()) {
+    co_await move_key(call, target);
+  }
+}
+
+Async<> copy_key(Call& call) {
+  CopyTarget target{call.session().database(), 2, true};
+  ArgumentReader args(call, 3);
+  while (args.has_more()) {
+    if (args.take("replace")) {
+      target.only_if_absent = false;
+    } else if (args.take("db", 1)) {
+      target.database = read_database(call, args);
+    } else {
+      args.fail();
+    }
+  }
+  args.require(call.arg(1) != call.arg(2) || target.database != call.session().database(),
+               kSameObjects);
+  if (args.failed()) {
+    co_return;
+  }
+  const Copied copied = co_await copy_value(call, target, /*deletes_source=*/false);
+  if (copied != Copied::kFailed) {
+    call.reply().integer(copied == Copied::kDone ? 1 : 0);
+  }
+}
+
+// --- WAIT and WAITAOF ---
+
+constexpr uint64_t kWaitAttemptMs = 1000;
+/// The exchanges for a whole partition can take many round trips.
+constexpr uint64_t kWaitPartitionAttemptMs = 10'000;
+/// After the timeout, each key that has not been counted yet gets this long.
+constexpr uint64_t kWaitOvertimeMs = 50;
+/// A worker admits a limited number of operations, and other clients need most of them.
+constexpr size_t kWaitWindowKeys = 256;
+
+static_assert(kWaitWindowKeys <= session::kPartsMax);
+
+/// Returns how many other replicas are certain to have acknowledged all writes to the partition of
+/// `write`. An atomic command needs only a majority, even if W is larger.
+uint8_t acknowledged_replicas(Call& call, const session::WriteHistory::Write& write) {
+  const session::StoreGateway& gateway = call.hub().gateway();
+  const membership::ClusterConfig& cluster = *gateway.cluster();
+  if (call.session().write_history().has_sloppy_writes()) {
+    return 0;
+  }
+  const uint16_t partition = gateway.layout().client_key(write.database, write.key).partition;
+  const session::SessionSettings& settings = call.hub().settings();
+  const bool may_be_local =
+      settings.quorum_scope == QuorumScope::kLocal ||
+      std::ranges::count(cluster.keyspaces, QuorumScope::kLocal, &Keyspace::scope) != 0;
+  const auto size_of = [&](uint8_t quorum) {
+    return core::smallest_quorum(cluster, partition, quorum,
+                                 may_be_local ? QuorumScope::kLocal : QuorumScope::kGlobal);
+  };
+  const uint8_t least = write_range(cluster.keyspaces, settings.write_quorum).least;
+  return std::max<uint8_t>(std::min(size_of(least), size_of(kMajorityQuorum)), 1) - 1;
+}
+
+/// Writes the reply of WAIT or WAITAOF. `replicas` is the number of additional replicas.
+void write_wait_reply(Call& call, int64_t replicas) {
+  if (call.spec().id == CommandId::kWaitaof) {
+    // A script's writes are not stored until it ends.
+    const bool is_synced = call.hub().settings().syncs_writes && !call.session().is_internal();
+    call.reply().array(2);
+    call.reply().integer(is_synced ? 1 : 0);
+  }
+  call.reply().integer(replicas);
+}
+
+/// The writes to one key or partition that WAIT waits for.
+struct AwaitedKey {
+  using Write = session::WriteHistory::Write;
+  std::vector<Write*> writes;
+  bool is_whole_partition = false;
+
+  uint8_t replicas() const {
+    return (*std::ranges::min_element(writes, {}, &Write::replicas))->replicas;
+  }
+};
+
+/// Returns the keys in the connection's WriteHistory that may have too few replicas.
+std::vector<AwaitedKey> awaited_keys(Call& call, int64_t replicas) {
+  auto& writes = call.session().write_history().writes();
+  writes.back().replicas = 0;  // The last write is always counted afresh.
+  std::map<std::pair<uint8_t, std::string_view>, AwaitedKey> by_key;
+  for (AwaitedKey::Write& write : writes) {
+    if (write.replicas < replicas) {
+      by_key[{write.database, write.key}].writes.push_back(&write);
+    }
+  }
+  std::vector<AwaitedKey> keys;
+  for (auto& [name, key] : by_key) {
+    keys.push_back(std::move(key));
+  }
+  for (auto& [partition, write] : call.session().write_history().watermarks()) {
+    write.replicas = std::max(write.replicas, acknowledged_replicas(call, write));
+    if (write.replicas < replicas) {
+      keys.push_back({.writes = {&write}, .is_whole_partition = true});
+    }
+  }
+  return keys;
+}
+
+/// Builds the operation that asks a coordinator to replicate the key and count the replicas.
+Operation wait_operation(Call& call, const AwaitedKey& key, int64_t replicas, uint64_t began_ms,
+                         uint64_t until_ms) {
+  Operation operation;
+  operation.kind = OpKind::kWaitForReplicas;
+  operation.key = call.hub().gateway().layout().client_key(key.writes.front()->database,
+                                                           key.writes.front()->key);
+  const bool is_whole = key.is_whole_partition;
+  operation.flags = !is_whole ? 0
+                    : call.session().write_history().has_sloppy_writes()
+                        ? op_flag::kWholePartition | op_flag::kAwaitsHints
+                        : op_flag::kWholePartition;
+  operation.set_replicas_wanted(replicas);
+  if (call.spec().id == CommandId::kWaitaof) {
+    operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
+  }
+  // A later write by the same actor implies the earlier ones.
+  std::map<ActorId, Stamp> latest;
+  for (const AwaitedKey::Write* write : key.writes) {
+    if (!write->dot.is_zero()) {
+      latest[write->dot.actor] = std::max(latest[write->dot.actor], write->dot.stamp);
+    }
+  }
+  for (const auto& [actor, stamp] : latest) {
+    operation.context.covered.add_dot({stamp, actor});
+  }
+  const uint64_t now_ms = call.now_ms();
+  const uint64_t left_ms = until_ms - std::min(until_ms, now_ms);
+  const uint64_t least_ms = now_ms == began_ms ? 1 : kWaitOvertimeMs;
+  operation.quorum.timeout_ms = static_cast<uint32_t>(
+      std::clamp(left_ms, least_ms, is_whole ? kWaitPartitionAttemptMs : kWaitAttemptMs));
+  return operation;
+}
+
+/// Asks about each key once, starting with `window` keys at a time. Returns whether another pass
+/// could reach more replicas.
+Async<bool> count_replicas(Call& call, const std::vector<AwaitedKey>& keys, int64_t replicas,
+                           uint64_t until_ms, size_t window) {
+  const uint64_t began_ms = call.now_ms();
+  // The count that this pass can still reach. Other keys need not wait for more replicas.
+  int64_t attainable = replicas;
+  // The key of each part number, or null if the number can be reused.
+  std::vector<const AwaitedKey*> asked(kWaitWindowKeys);
+  const auto receive = [&](uint32_t part, Outcome& outcome) {
+    const int64_t counted = outcome.code == OutcomeCode::kOk ? outcome.integer : outcome.seen - 1;
+    const AwaitedKey& key = *std::exchange(asked[part], nullptr);
+    for (AwaitedKey::Write* write : key.writes) {
+      write->replicas = static_cast<uint8_t>(std::max<int64_t>(write->replicas, counted));
+    }
+    attainable = std::min<int64_t>(attainable, key.replicas());
+    window = kWaitWindowKeys;
+  };
+  AsyncTask& task = AsyncTask::of(call);
+  for (const AwaitedKey& key : keys) {
+    co_await task.until_pending(window - 1);
+    if (key.replicas() < attainable) {
+      const auto part = static_cast<uint32_t>(std::ranges::find(asked, nullptr) - asked.begin());
+      asked[part] = &key;
+      task.send(wait_operation(call, key, attainable, began_ms, until_ms), part, receive);
+    }
+  }
+  co_await task.until_pending(0);
+  // Try again only if this pass used over half of its timeout. A quicker answer means that no
+  // more replicas were left to wait for, so the count would not grow. The comparison is strict,
+  // because the clock does not advance between passes that are answered at once.
+  const uint64_t now_ms = call.now_ms();
+  const uint64_t attempt_ms = std::min(until_ms - std::min(until_ms, began_ms), kWaitAttemptMs);
+  co_return attainable < replicas&& now_ms<until_ms && now_ms - began_ms> attempt_ms / 2;
+}
+
+/// Implements WAIT and WAITAOF, which reply with the lowest count of any key. It makes short
+/// repeated passes over the keys, so that it stops soon after a client disconnects. It keeps its
+/// arguments, because later commands would change the history, which must not be empty.
+Async<> await_replicas(Call& call, int64_t replicas, uint64_t until_ms) {
+  const std::vector<AwaitedKey> keys = awaited_keys(call, replicas);
+  bool may_grow = co_await count_replicas(call, keys, replicas, until_ms, kWaitWindowKeys);
+  while (may_grow && !call.session().lifecycle().is_closed() && !call.hub().is_stopping()) {
+    // One key shows whether more replicas are reachable.
+    may_grow = co_await count_replicas(call, keys, replicas, until_ms, /*window=*/1);
+  }
+  session::WriteHistory& history = call.session().write_history();
+  uint8_t lowest = UINT8_MAX;
+  for (const AwaitedKey::Write& write : history.writes()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  for (const auto& [partition, write] : history.watermarks()) {
+    lowest = std::min(lowest, write.replicas);
+  }
+  history.note_wait(lowest >= call.hub().gateway().cluster()->replicas / 2);
+  write_wait_reply(call, lowest);
 }
 
 /// Runs WAIT or WAITAOF, whose last argument is the timeout.
-void wait_for_replicas(Call& call, int64_t replicas) {
-  const auto timeout_ms = resp::parse_int64(call.args().back());
-  if (!timeout_ms) {
-    return call.error(error_text::kTimeoutNotAnInteger);
-  }
-  if (*timeout_ms < 0) {
-    return call.error(error_text::kTimeoutNegative);
-  }
+void wait_for_replicas(Call& call, ArgumentReader& args, int64_t replicas) {
   const uint64_t now_ms = call.now_ms();
-  if (*timeout_ms > std::numeric_limits<int64_t>::max() - static_cast<int64_t>(now_ms)) {
-    return call.error("ERR timeout is out of range");
+  const uint64_t timeout_ms = read_timeout_ms(args, now_ms);
+  if (args.failed()) {
+    return;
   }
   const bool never_syncs =
       call.spec().id == CommandId::kWaitaof && !call.hub().settings().syncs_writes;
@@ -193,35 +472,24 @@ void wait_for_replicas(Call& call, int64_t replicas) {
       call.session().write_history().writes().empty()) {
     return write_wait_reply(call, 0);
   }
-  const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
-                                             : now_ms + static_cast<uint64_t>(*timeout_ms);
-  call.start(std::make_unique<Wait>(replicas, until_ms));
+  const uint64_t until_ms = timeout_ms == 0 ? UINT64_MAX : now_ms + timeout_ms;
+  start_async(call, [=](Call& lasting) { return await_replicas(lasting, replicas, until_ms); });
 }
 
 void run_wait(Call& call) {
-  if (const auto replicas = integer_argument(call, 1)) {
-    wait_for_replicas(call, std::max<int64_t>(*replicas, 0));
-  }
+  ArgumentReader args(call, 1);
+  wait_for_replicas(call, args, std::max<int64_t>(args.integer(), 0));
 }
 
 void run_waitaof(Call& call) {
-  const auto local = integer_argument(call, 1);
-  if (!local) {
-    return;
-  }
-  if (*local != 0 && *local != 1) {
-    return call.error("ERR value is out of range, value must between 0 and 1");
-  }
-  const int64_t replicas = resp::parse_int64(call.arg(2)).value_or(-1);
-  if (replicas < 0) {
-    return call.error("ERR value is out of range, must be positive");
-  }
-  if (*local == 1 && !call.hub().settings().syncs_writes) {
-    return call.error(
-        "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
-        "'durability group' and a storage engine that syncs to disk.");
-  }
-  wait_for_replicas(call, replicas);
+  ArgumentReader args(call, 1);
+  const int64_t local = args.integer();
+  args.require(local == 0 || local == 1, "ERR value is out of range, value must between 0 and 1");
+  const int64_t replicas = args.integer_at_least(0, "ERR value is out of range, must be positive");
+  args.require(local == 0 || call.hub().settings().syncs_writes,
+               "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled. Use "
+               "'durability group' and a storage engine that syncs to disk.");
+  wait_for_replicas(call, args, replicas);
 }
 
 /// Builds the table row of EXPIRE or one of its variants.
@@ -382,6 +650,58 @@ constexpr CommandSpec kKeysCommands[] = {
      .summary = "Like WAIT, but counts the replicas that have synced the writes to disk.",
      .syntax = "numlocal numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
+    {.name = "copy",
+     .id = CommandId::kCopy,
+     .run = run_async<copy_key>,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}, {KeyFlag::kOw, KeyFlag::kUpdate}),
+     .since = "6.2.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites},
+     .summary = "Copies the value and expiry of a key to another.",
+     .syntax = "source destination [DB destination-db] [REPLACE]"},
+    {.name = "move",
+     .id = CommandId::kMove,
+     .run = run_async<move_to_database>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Moves a key to another database.",
+     .syntax = "key db"},
+    {.name = "rename",
+     .id = CommandId::kRename,
+     .run = run_async<rename_key>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kUpdate}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Renames a key.",
+     .syntax = "key newkey"},
+    {.name = "renamenx",
+     .id = CommandId::kRenamenx,
+     .run = run_async<rename_key>,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kInsert}),
+     .since = "1.0.0",
+     .complexity = {"O(N) in the size of the value", Growth::kWrites,
+                    "Redis takes O(1), but Kindred copies the value, because a key's name and "
+                    "database determine where it is stored"},
+     .summary = "Renames a key unless the new name exists.",
+     .syntax = "key newkey"},
 };
 
 }  // namespace

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/membership/settings.h"
-#include "server/io/resolver.h"
+#include "replication/membership/ports.h"
+#include "server/io/address.h"
 #include "server/node/node_context.h"
 
 namespace kindred::node {

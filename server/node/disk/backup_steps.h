@@ -5,8 +5,8 @@
 #include <string>
 
 #include "replication/shard/shard.h"
-#include "replication/snapshot/ports.h"
-#include "server/node/cluster/control_channel.h"
+#include "replication/snapshot/backup.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/disk/checkpoints.h"
 #include "server/node/node_context.h"
 
@@ -20,7 +20,7 @@ class BackupSteps final : public snapshot::LocalSteps {
   using Confirmed = std::function<void(const snapshot::Plan&)>;
 
   BackupSteps(const NodeContext& context, const StorageLifecycle& storage, Checkpoints& checkpoints,
-              ControlChannel& channel, Confirmed confirmed)
+              PeerChannel& channel, Confirmed confirmed)
       : context_(context),
         storage_(storage),
         checkpoints_(checkpoints),
@@ -49,13 +49,13 @@ class BackupSteps final : public snapshot::LocalSteps {
   void confirm(const snapshot::Plan& plan, const Done& done);
   /// Reports kDone if `condition` holds for every shard, and otherwise kUnfinished.
   void poll_shards(const std::function<bool(shard::Shard&)>& condition, const Done& done);
-  /// Runs `task` on the checkpoint thread, and logs its error.
-  void clean_up(std::function<std::string()> task);
+  /// Removes a directory on the checkpoint thread, and logs any error.
+  void remove_later(const std::string& path);
 
   const NodeContext& context_;
   const StorageLifecycle& storage_;
   Checkpoints& checkpoints_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   const Confirmed confirmed_;
   std::shared_ptr<Job> job_;  // The current backup, or null. The checkpoint thread shares it.
   uint64_t last_pause_ms_ = 0;

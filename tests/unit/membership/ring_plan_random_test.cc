@@ -1,6 +1,3 @@
-#include "replication/membership/changes/move_progress.h"
-#include "replication/membership/changes/ring_plan.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -8,6 +5,8 @@
 #include <random>
 
 #include "replication/membership/changes/group_plan.h"
+#include "replication/membership/changes/move_driver.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/unit/membership/ring_plans.h"
 #include "tests/unit/membership/samples.h"
 
@@ -42,11 +41,11 @@ class RandomChanges {
     } else if (below(12) == 0) {
       changes = change_replicas(&next);
     } else if (below(3) == 0) {
-      changes = apply_change(random_change(), below(4) == 0, &next).empty();
+      changes = apply_change(random_change(), below(4) == 0, &next).has_value();
     } else if (below(4) == 0) {
-      changes = stage_change(random_change(), &next).empty();
+      changes = stage_change(random_change(), &next).has_value();
     } else if (below(6) == 0) {
-      changes = apply_staged(&next).empty();
+      changes = apply_staged(&next).has_value();
     } else {
       changes = advance_moves(random_progress(), 2, &next);
     }
@@ -84,7 +83,7 @@ class RandomChanges {
     const Keyspaces before = next->keyspaces;
     EXPECT_TRUE(put_keyspace(next->keyspaces,
                              with_replicas(kPatterns[below(4)], static_cast<uint8_t>(below(6)))));
-    if (!add_layers(next).empty()) {
+    if (!add_layers(next).has_value()) {
       next->keyspaces = before;
       return false;
     }

@@ -25,7 +25,7 @@ class AdminServerTest : public testing::Test {
   AdminServerTest() : guard_(loop_, [] { std::abort(); }), stop_(loop_, [this] { loop_.stop(); }) {
     guard_.start(kHungAfterMs);
     server_ = std::make_unique<AdminServer>(loop_, [this](const HttpRequest&) { return route_; });
-    EXPECT_EQ(server_->listen({"127.0.0.1", 0}), "");
+    EXPECT_TRUE(server_->listen({"127.0.0.1", 0}));
   }
 
   /// Sends `request` and returns everything that the server writes before it disconnects.
@@ -76,7 +76,7 @@ TEST_F(AdminServerTest, AnswersTwoRequestsInOnePiece) {
 }
 
 TEST_F(AdminServerTest, RefusesWithoutWaitingForTheBody) {
-  route_ = plain_response(403, "no");
+  route_ = refusal(403, "no");
   EXPECT_THAT(exchange("POST / HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"),
               StartsWith("HTTP/1.1 403 "));
 }

@@ -62,7 +62,7 @@ class ScriptedService final : public session::NodeService {
     scans_.emplace_back(token, request);
   }
   std::vector<std::pair<ClientToken, ScanRequest>>& scans() { return scans_; }
-  session::ServiceClient& client() { return client_; }
+  session::SessionHub& client() { return client_; }
 
   void note_use(uint16_t, const KeyUse&) override {}
   void await(ClientToken token, const Await& wait) override {
@@ -75,7 +75,7 @@ class ScriptedService final : public session::NodeService {
   void keys_in_slot(ClientToken token, uint16_t, uint32_t) override {
     other_tokens_.push_back(token);
   }
-  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+  void survey(ClientToken token, survey::Topic, std::string) override {
     other_tokens_.push_back(token);
   }
   void report_cluster(ClientToken token, resp::RespVersion, bool) override {
@@ -102,10 +102,10 @@ class ScriptedService final : public session::NodeService {
   void undrain(ClientToken token) override { other_tokens_.push_back(token); }
   void can_stop(ClientToken token, std::string) override { other_tokens_.push_back(token); }
   void clear_gossip(ClientToken token) override { other_tokens_.push_back(token); }
-  void change_ring(ClientToken token, session::RingRequest request) override {
+  void change_ring(ClientToken token, membership::RingChange request) override {
     ring_requests_.emplace_back(token, std::move(request));
   }
-  std::vector<std::pair<ClientToken, session::RingRequest>>& ring_requests() {
+  std::vector<std::pair<ClientToken, membership::RingChange>>& ring_requests() {
     return ring_requests_;
   }
   void ring_metrics(ClientToken token) override { other_tokens_.push_back(token); }
@@ -176,7 +176,6 @@ class ScriptedService final : public session::NodeService {
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
-  void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
   void prefetch(std::span<const KeyRef> keys) override { prefetches_ += keys.size(); }
   void run_in_background(ClientToken token, std::function<void()> job) override {
@@ -185,13 +184,13 @@ class ScriptedService final : public session::NodeService {
   }
 
  private:
-  session::ServiceClient& client_;
+  session::SessionHub& client_;
   std::shared_ptr<const membership::ClusterConfig> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;
   std::vector<std::pair<ClientToken, Await>> awaits_;
-  std::vector<std::pair<ClientToken, session::RingRequest>> ring_requests_;
+  std::vector<std::pair<ClientToken, membership::RingChange>> ring_requests_;
   std::vector<std::pair<ClientToken, session::BackupRequest>> backups_;
   std::vector<std::pair<ClientToken, bool>> saves_;
   std::vector<std::pair<ClientToken, std::optional<PartitionIndex>>> repairs_;
