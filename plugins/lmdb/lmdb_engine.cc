@@ -61,8 +61,7 @@ struct EnvironmentSettings {
 };
 
 // An exclusively locked LMDB environment whose memory map grows on demand. All methods except the
-// destructor are thread-safe. Calls to read() and write() must not be
-// nested.
+// destructor are thread-safe. Calls to read() and write() must not be nested.
 class Environment {
  public:
   // Opens the environment in the existing directory `dir`. Sets `opened` only on success.

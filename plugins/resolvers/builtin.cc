@@ -196,8 +196,8 @@ bool beats(const Candidate& a, const Candidate& b, Extreme extreme) {
   return extreme == Extreme::kMax ? a.value > b.value : a.value < b.value;
 }
 
-// Picks the largest or smallest number. Numbers always win over non-numeric
-// values. Equal numbers and non-numeric values are compared bytewise.
+// Picks the largest or smallest number. Numbers always win over non-numeric values. Equal numbers
+// and non-numeric values are compared bytewise.
 class ExtremeResolver final : public Resolver {
  public:
   explicit ExtremeResolver(Extreme extreme) : extreme_(extreme) {}

@@ -18,7 +18,7 @@ constexpr std::string_view kMarkerHeader = "kindred-backup 1\nengine ";
 Result<> fill_checkpoint(const storage::Path& directory, plugins::Engine& engine,
                          const CheckpointFiles& files, const std::function<void()>& captured) {
   KINDRED_TRY(storage::remove_tree(directory));
-  // Transactions wait until `captured` is called, so the new directories are not synced.
+  // Transactions wait until `captured` is called, so the new directories are synced later.
   std::error_code code;
   std::filesystem::create_directories(directory, code);
   KINDRED_TRY(storage::file_result("create", directory, code));
@@ -29,6 +29,13 @@ Result<> fill_checkpoint(const storage::Path& directory, plugins::Engine& engine
   KINDRED_TRY(storage::replace_file(directory / kScriptsFile, files.scripts));
   return storage::replace_file(directory / kMarkerFile,
                                std::string(kMarkerHeader) + files.engine + "\n");
+}
+
+/// Gives a finished checkpoint its name. That must be durable before older checkpoints are removed.
+Result<> publish_checkpoint(const storage::Path& temporary, const storage::Path& target) {
+  // fill_checkpoint() may have created the parent directory.
+  KINDRED_TRY(storage::sync_directory(target.parent_path().parent_path()));
+  return storage::rename_durably(temporary, target);
 }
 
 }  // namespace
@@ -45,7 +52,7 @@ Result<> write_checkpoint(const std::string& target, plugins::Engine& engine,
   const std::string temporary = target + ".part";
   Result<> written = fill_checkpoint(temporary, engine, files, captured);
   if (written) {
-    written = storage::rename_path(temporary, target);
+    written = publish_checkpoint(temporary, target);
   }
   if (!written) {
     static_cast<void>(storage::remove_tree(temporary));  // Cleanup is best effort.

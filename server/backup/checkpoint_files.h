@@ -32,8 +32,8 @@ struct CheckpointFiles {
   std::string scripts;
 };
 
-/// Atomically creates the directory `target` with a checkpoint. See Engine::checkpoint_and_notify()
-/// for `captured`.
+/// Atomically and durably creates the directory `target` with a checkpoint. If only the last sync
+/// fails, the complete directory remains. See Engine::checkpoint_and_notify() for `captured`.
 Result<> write_checkpoint(const std::string& target, plugins::Engine& engine,
                           const CheckpointFiles& files, const std::function<void()>& captured);
 

@@ -63,8 +63,8 @@ class BackupSet {
   Result<> check_complete(const Part& any_part) const;
 
   std::string scratch_;
-  std::optional<plugins::File>
-      scratch_lock_;  // Shows other processes that the directory is in use.
+  /// The lock shows other processes that the directory is in use.
+  std::optional<plugins::File> scratch_lock_;
   Checkpoints checkpoints_;
 };
 

@@ -67,6 +67,11 @@ Result<> rename_path(const Path& from, const Path& to) {
   return file_result("rename", from, code);
 }
 
+Result<> rename_durably(const Path& from, const Path& to) {
+  KINDRED_TRY(rename_path(from, to));
+  return sync_directory(to.parent_path());
+}
+
 Result<> remove_tree(const Path& path) {
   std::error_code code;
   if (std::filesystem::is_directory(std::filesystem::symlink_status(path, code))) {

@@ -31,6 +31,8 @@ Result<std::vector<Path>> list_directory(const Path& directory);
 Result<> make_directories(const Path& directory);
 Result<> sync_directory(const Path& directory);
 Result<> rename_path(const Path& from, const Path& to);
+/// Renames an entry within its directory, and waits until the new name is durable.
+Result<> rename_durably(const Path& from, const Path& to);
 /// Removes a file or directory tree, which may be missing or being removed by another node.
 Result<> remove_tree(const Path& path);
 

@@ -150,8 +150,11 @@ Result<Salvage> salvage_engine(const plugins::Registry& registry, const std::str
   KINDRED_TRY(engine_result(to.engine->close()));
   to.engine.reset();
   salvage->quarantine_dir = unused_quarantine_dir(options.dir);
-  KINDRED_TRY(rename_path(options.dir, salvage->quarantine_dir));
-  KINDRED_TRY(rename_path(target.dir, options.dir));
+  // Each step is durable before the next, because finish_salvage() infers from the names how far
+  // the salvage got.
+  KINDRED_TRY(sync_directory(Path(target.dir).parent_path()));
+  KINDRED_TRY(rename_durably(options.dir, salvage->quarantine_dir));
+  KINDRED_TRY(rename_durably(target.dir, options.dir));
   return salvage;
 }
 
@@ -161,7 +164,7 @@ Result<> finish_salvage(const std::string& dir) {
     return {};
   }
   // The copy is complete if the corrupt files have already been moved away.
-  return is_present(dir) ? remove_tree(salvaged) : rename_path(salvaged, dir);
+  return is_present(dir) ? remove_tree(salvaged) : rename_durably(salvaged, dir);
 }
 
 }  // namespace kindred::storage

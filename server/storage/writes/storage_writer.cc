@@ -129,7 +129,7 @@ plugins::Status StorageWriter::write_by(const Attempt& attempt) {
 
 plugins::Status StorageWriter::apply(const plugins::WriteBatch& batch,
                                      plugins::Durability durability) {
-  // An event loop never waits for a sync, and the log of a non-blocking engine is always used.
+  // A write on the event loop asks for no sync, and always uses the engine's log.
   const auto used = executor_.is_inline() ? plugins::Durability::kAsync : durability;
   return write_by([&] { return engine_.apply(batch, used); });
 }
