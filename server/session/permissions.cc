@@ -74,17 +74,19 @@ bool may_reveal_key_names(const Session& session, const commands::CommandSpec& s
 }
 
 /// Charges the request to the user's rate limits. Fails with an error reply if one is exceeded.
-/// Commands that end a session or transaction are always accepted.
+/// Commands that end a session or transaction are always accepted. A request that has to wait is
+/// checked again on each attempt, but is charged only once.
 Result<> charge_rate_limits(Session& session, const commands::CommandSpec& spec,
                             std::span<const std::string_view> args) {
   if (spec.has(commands::CommandFlag::kNoAuth) || spec.id == commands::CommandId::kExec ||
-      spec.id == commands::CommandId::kDiscard) {
+      spec.id == commands::CommandId::kDiscard || session.reader().current().is_charged) {
     return {};
   }
   const access::RateLimits& limits = session.user().limits();
   const access::RateMeter::Over over =
       session.user().meter().take(limits, argument_bytes(args), session.hub().service().mono_us());
   if (over == access::RateMeter::Over::kNothing) {
+    session.reader().mark_current_charged();
     return {};
   }
   const bool of_requests = over == access::RateMeter::Over::kRequests;

@@ -13,7 +13,8 @@ namespace kindred::session {
 // Decides whether a client may run a command, and handles logins and changes of ACL users.
 
 /// Fails with the error reply if the request may not run. Logs ACL denials and charges rate limits.
-/// `spec` is null for an unknown command.
+/// The request must be the current one of the session's reader. `spec` is null for an unknown
+/// command.
 Result<> check_request(Session& session, const commands::CommandSpec* spec,
                        std::span<const std::string_view> args);
 /// Fails with the error reply if the user may not run the request.

@@ -55,7 +55,8 @@ struct ParsedRequest {
   uint32_t first_arg = 0;
   uint32_t arg_count = 0;
   bool has_key = false;
-  KeyRef key;  // The command's first key.
+  bool is_charged = false;  // Whether the user's rate limits have accepted the request.
+  KeyRef key;               // The command's first key.
 };
 
 /// Turns the input of one connection into batches of parsed requests. Input that arrives while
@@ -95,6 +96,7 @@ class RequestReader {
   std::span<const std::string_view> args_of(const ParsedRequest& parsed) const {
     return {batch_args_.data() + parsed.first_arg, parsed.arg_count};
   }
+  void mark_current_charged() { batch_[batch_next_].is_charged = true; }
   void advance() { ++batch_next_; }
   /// Appends the first key of each request in the batch to `keys`.
   void list_keys(std::vector<KeyRef>* keys) const;

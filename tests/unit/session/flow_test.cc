@@ -186,6 +186,19 @@ TEST_F(FlowTest, AWaiterWhoseNeedChangesIsContinued) {
   EXPECT_EQ(service().asked()[2].key, "b");
 }
 
+TEST_F(FlowTest, ACommandThatWaitsCountsOnceForTheRateLimit) {
+  worker_.set_user("default", "ratelimit:2");
+  worker_.settings().operations_max = 1;
+  receive(session_, line("SET a 1") + line("SET b 2"));
+  ASSERT_EQ(asked(), 1U);
+  service().answer(0);
+  resume();
+  ASSERT_EQ(asked(), 2U);
+  service().answer(1);
+  EXPECT_EQ(sent(session_), "+OK\r\n+OK\r\n");
+  EXPECT_THAT(say(session_, "SET c 3"), HasSubstr("over its limit of 2 requests"));
+}
+
 TEST_F(FlowTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
   Session& later = worker_.connect();
   receive(later, line("BLPOP a 0.5"));
