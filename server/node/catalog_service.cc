@@ -5,6 +5,7 @@
 
 #include "protocol/scripts/catalog_bytes.h"
 #include "server/io/loop.h"
+#include "server/io/random_number.h"
 
 namespace kindred::node {
 
@@ -12,7 +13,8 @@ namespace {
 
 /// How long a change of the libraries waits for the live members. This is enough to send the
 /// largest change, and to find out that a silent member is down.
-constexpr uint64_t kConfirmationTimeoutMs = 30'000;
+constexpr uint64_t kConfirmationTimeoutUs = 30'000'000;
+constexpr uint64_t kCompareUs = 1'000'000;
 
 const char* catalog_file(catalog::CatalogKind kind) {
   return kind == catalog::CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
@@ -23,6 +25,23 @@ std::string catalog_noun(catalog::CatalogKind kind) {
 }
 
 }  // namespace
+
+CatalogService::CatalogService(const NodeDirectory& directory, survey::Surveys& surveys,
+                               TaskRunner& tasks, logging::Log& log,
+                               std::function<void()> on_script_flush)
+    : directory_(directory),
+      surveys_(surveys),
+      tasks_(tasks),
+      log_(log),
+      on_script_flush_(std::move(on_script_flush)) {
+  surveys.serve(survey::Topic::kCatalog, [this](NodeId from, const auto& request, const auto&) {
+    this->receive(from, request);
+  });
+  surveys.serve(survey::Topic::kLibraries,
+                [this](NodeId, const auto& request, const auto& respond) {
+                  this->confirm_libraries(request, respond);
+                });
+}
 
 void CatalogService::load() {
   for (const catalog::CatalogKind kind : catalog::kCatalogKinds) {
@@ -53,11 +72,12 @@ std::string CatalogService::file_contents(catalog::CatalogKind kind) const {
 }
 
 /// Saves a section in the background, then calls `done` on this thread.
-void CatalogService::save(catalog::CatalogKind kind, Done done) {
+void CatalogService::save(catalog::CatalogKind kind,
+                          const std::function<void(bool is_saved)>& done) {
   if (!tasks_.has_background_thread()) {
-    return done("the node is shutting down");
+    return done(false);
   }
-  tasks_.run_in_background([this, kind, done = std::move(done)] {
+  tasks_.run_in_background([this, kind, done] {
     // Skip the write if an earlier queued save has already stored this version.
     const uint64_t current = version(kind);
     std::string error;
@@ -70,25 +90,24 @@ void CatalogService::save(catalog::CatalogKind kind, Done done) {
     } else {
       log_.warning("Could not save the " + catalog_noun(kind) + ": " + error);
     }
-    tasks_.run_on_main([done, error] { done(error); });
+    tasks_.run_on_main(std::bind_front(done, error.empty()));
   });
 }
 
-void CatalogService::send(NodeId to, catalog::CatalogSync::Messages messages) {
-  for (catalog::CatalogMessage& message : messages) {
-    channel_.send_frame(to, peer::control_frame(channel_.origin(), std::move(message)));
+void CatalogService::send(NodeId to, const catalog::CatalogSync::Messages& messages) {
+  for (const catalog::CatalogMessage& message : messages) {
+    surveys_.tell({to}, survey::Topic::kCatalog, codec::encode(message));
   }
 }
 
 void CatalogService::replicate(const catalog::CatalogUpdate& update) {
-  for (const NodeId peer : channel_.live_peers()) {
+  for (const NodeId peer : surveys_.live_peers()) {
     send(peer, sync_.push(peer, update, io::Loop::mono_us()));
   }
-  save(update.kind, ignore_result);
+  save(update.kind);
 }
 
-void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
-                                         ClusterQueries& queries, Done done) {
+void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update, Done done) {
   replicate(update);
   // A command that repeats another node's change has no entries, but must wait for that change.
   catalog::CatalogInventory wanted{.listed = update};
@@ -99,41 +118,44 @@ void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update,
   for (auto& [name, entry] : wanted.listed.entries) {
     entry.source = nullptr;
   }
-  queries.survey(
-      peer::SurveyTopic::kLibraries, codec::encode(wanted),
-      [this, reply = std::move(done)](const session::SurveyResult& result) {
-        reply(confirmation_error(result));
-      },
-      kConfirmationTimeoutMs);
+  surveys_.ask(
+      {.topic = survey::Topic::kLibraries,
+       .body = codec::encode(wanted),
+       .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
+      [this, reply = std::move(done)](const survey::Answers& answers, uint64_t /*now_us*/) {
+        reply(check_confirmations(answers));
+      });
 }
 
-void CatalogService::confirm_libraries(std::string_view request, Surveys::Respond respond) {
-  const auto wanted = codec::decode<catalog::CatalogInventory>(request);
+void CatalogService::confirm_libraries(const survey::Request& request,
+                                       const survey::Respond& respond) {
+  const auto wanted = codec::decode<catalog::CatalogInventory>(request.body);
   if (wanted && store_->with_lock([&wanted](const catalog::Catalog& catalog) {
         return catalog::has_changes(catalog, wanted->listed);
       })) {
-    save(catalog::CatalogKind::kLibraries, std::move(respond));
+    save(catalog::CatalogKind::kLibraries,
+         [respond](bool is_saved) { respond(codec::encode(is_saved)); });
   }
 }
 
-/// Each answer is the error of that member's save, or empty.
-std::string CatalogService::confirmation_error(const session::SurveyResult& result) const {
-  const size_t members = result.answers.size() + result.missing.size();
-  const auto saved = static_cast<size_t>(std::ranges::count_if(
-      result.answers, [](const session::SurveyAnswer& answer) { return answer.bytes.empty(); }));
-  const auto has_answered = [&](NodeId peer) {
-    return std::ranges::count(result.answers, peer, &session::SurveyAnswer::node) != 0;
-  };
-  if (saved > members / 2 && std::ranges::all_of(channel_.live_peers(), has_answered)) {
+/// Each answer says whether that member has saved the change.
+Result<> CatalogService::check_confirmations(const survey::Answers& answers) const {
+  const size_t members = surveys_.peers().size() + 1;
+  const auto saved = static_cast<size_t>(std::ranges::count_if(answers, [](const auto& answer) {
+    return codec::decode<bool>(answer.second).value_or(false);
+  }));
+  const auto has_answered = [&](NodeId peer) { return answers.contains(peer); };
+  if (saved > members / 2 && std::ranges::all_of(surveys_.live_peers(), has_answered)) {
     return {};
   }
-  return "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
-         std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
-         ", it may still take effect; check RING MEMBERS and the nodes' logs";
+  return make_error(
+      "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
+      std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
+      ", it may still take effect; check RING MEMBERS and the nodes' logs");
 }
 
 void CatalogService::compare_with(NodeId peer) {
-  if (peer != channel_.self_id()) {
+  if (peer != surveys_.self()) {
     send(peer, store_->with_lock(catalog::CatalogSync::compare));
   }
 }
@@ -143,19 +165,26 @@ void CatalogService::resync(NodeId peer) {
   compare_with(peer);
 }
 
-bool CatalogService::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
-  const auto* received = std::get_if<catalog::CatalogMessage>(&message);
-  if (received == nullptr) {
-    return false;
+void CatalogService::compare_periodically() {
+  const std::vector<NodeId>& peers = surveys_.live_peers();
+  if (!peers.empty() && io::Loop::mono_us() >= compared_us_ + kCompareUs) {
+    compared_us_ = io::Loop::mono_us();
+    compare_with(peers[io::random_number() % peers.size()]);
   }
-  if (const auto* update = std::get_if<catalog::CatalogUpdate>(received)) {
+}
+
+void CatalogService::receive(NodeId from, const survey::Request& request) {
+  const auto message = codec::decode<catalog::CatalogMessage>(request.body);
+  if (!message) {
+    return;
+  }
+  if (const auto* update = std::get_if<catalog::CatalogUpdate>(&*message)) {
     merge(*update);
   } else {
-    send(from.node, store_->with_lock([&](const catalog::Catalog& catalog) {
-      return sync_.answer(catalog, from.node, *received, io::Loop::mono_us());
+    send(from, store_->with_lock([&](const catalog::Catalog& catalog) {
+      return sync_.answer(catalog, from, *message, io::Loop::mono_us());
     }));
   }
-  return true;
 }
 
 void CatalogService::merge(const catalog::CatalogUpdate& update) {
@@ -166,7 +195,7 @@ void CatalogService::merge(const catalog::CatalogUpdate& update) {
                  "function of the same name");
   }
   if (merged.has_changed) {
-    save(update.kind, ignore_result);
+    save(update.kind);
   }
   if (merged.has_flushed && update.kind == catalog::CatalogKind::kScripts) {
     on_script_flush_();

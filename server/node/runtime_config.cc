@@ -121,13 +121,13 @@ Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Setti
         for (const auto& setting : shared) {
           config::commit_setting(changed, setting.first, next);
         }
-        return std::string();
+        return Result<>();
       },
-      [this, requester, local](std::string_view error, uint64_t epoch) {
-        if (!error.empty()) {
-          return context_.workers.reply_status(requester, error);
+      [this, requester, local](const Result<uint64_t>& epoch) {
+        if (!epoch) {
+          return context_.workers.reply_status(requester, epoch.error());
         }
-        parts_.keyspaces.once_known(epoch, [this, requester, local] { set(requester, local); });
+        parts_.membership.once_known(*epoch, [this, requester, local] { set(requester, local); });
       });
   return {};
 }
@@ -152,7 +152,7 @@ void RuntimeConfig::adopt_cluster_settings() {
     }
   }
   publish(std::move(changed));
-  parts_.memory.refresh();
+  parts_.health.check_memory();
 }
 
 void RuntimeConfig::rewrite(worker::Requester requester) {

@@ -1,4 +1,4 @@
-#include "replication/health/entry_node.h"
+#include "replication/health/lifecycle.h"
 
 #include <gtest/gtest.h>
 

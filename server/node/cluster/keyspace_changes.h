@@ -9,9 +9,8 @@
 
 #include "replication/colocation/auto_colocation.h"
 #include "replication/colocation/migration_driver.h"
-#include "server/node/cluster/control_channel.h"
 #include "server/node/cluster/membership_host.h"
-#include "server/node/cluster/view_publisher.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
 
@@ -23,35 +22,30 @@ namespace kindred::node {
 class KeyspaceChanges final : private colocation::MigrationDriverPorts,
                               private colocation::AutoColocationPorts {
  public:
-  KeyspaceChanges(const NodeContext& context, ControlChannel& channel, MembershipHost& membership,
-                  const ViewPublisher& views, NotificationService& notifications,
-                  const plugins::ResolverRegistry& resolvers)
+  /// Receives the number of keyspaces affected, or an error reply.
+  using Done = std::function<void(const Result<uint64_t>& count)>;
+
+  KeyspaceChanges(const NodeContext& context, PeerChannel& channel, MembershipHost& membership,
+                  NotificationService& notifications, const plugins::ResolverRegistry& resolvers)
       : context_(context),
         channel_(channel),
         membership_(membership),
-        views_(views),
         notifications_(notifications),
         resolvers_(resolvers) {}
 
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
   /// configuration. If a key migration is running, the change first waits for it for a while.
   /// `waited_ms` is for that repetition.
-  void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request,
+  void change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                         uint64_t waited_ms = 0);
-  /// Calls `done` once all live members use version `epoch` of the cluster configuration, or after
-  /// the request timeout.
-  void once_known(uint64_t epoch, const std::function<void()>& done);
   /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
   void cluster_changed(const membership::ClusterConfig* before);
 
  private:
-  void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
   void tick_colocation();
   void log_colocations(const membership::ClusterConfig& before);
-  void await_epoch(uint64_t epoch, uint64_t deadline_us, const std::function<void()>& done);
-  void check_later(std::function<void()> check);
-  void repeat_epoch_checks();
+  void retry_waiting();
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.
@@ -63,7 +57,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   NodeId driver_for(NodeId named) override;
   void ask_members(uint64_t epoch,
                    std::function<void(const colocation::MembersState&)> done) override;
-  void edit_cluster_config(Edit edit, MembershipHost::ChangeDone done) override {
+  void edit_cluster_config(membership::ConfigEdit edit, membership::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
@@ -81,9 +75,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   void colocate(Colocations wanted, std::function<void(std::string_view error)> done) override;
 
   const NodeContext& context_;
-  ControlChannel& channel_;
+  PeerChannel& channel_;
   MembershipHost& membership_;
-  const ViewPublisher& views_;
   NotificationService& notifications_;
   const plugins::ResolverRegistry& resolvers_;
   std::optional<colocation::MigrationDriver>
@@ -91,8 +84,8 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   io::Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
   std::optional<colocation::AutoColocation> auto_colocation_;  // Present from the same moment.
   io::Timer colocation_timer_{context_.workers.main_loop(), [this] { tick_colocation(); }};
-  std::vector<std::function<void()>> epoch_checks_;
-  io::Timer epoch_timer_{context_.workers.main_loop(), [this] { repeat_epoch_checks(); }};
+  std::vector<std::function<void()>> waiting_;  // The requests that wait for a key migration.
+  io::Timer retry_timer_{context_.workers.main_loop(), [this] { retry_waiting(); }};
 };
 
 }  // namespace kindred::node

@@ -12,19 +12,6 @@ namespace kindred::session {
 
 // The arguments and results of the administrative calls of NodeService.
 
-/// A client's request to change the ring.
-struct RingRequest {
-  enum Kind : uint8_t { kJoin, kLeave, kRemove, kReplace, kCommit, kClear, kRecover, kReplicas };
-
-  Kind kind = kCommit;
-  std::string node;               // A node's name, host:peerport or id. Empty means this node.
-  std::string replacement;        // The new node's host:peerport, for kReplace.
-  bool now = false;               // Whether to commit the change immediately instead of staging it.
-  std::vector<std::string> lost;  // The members that kRecover removes by force.
-  bool is_datacenter = false;     // Whether `node` and `lost` name data centres instead of nodes.
-  uint8_t replicas = 0;           // The new N, for kReplicas.
-};
-
 /// A client's request to set or delete keyspaces.
 struct KeyspaceRequest {
   enum Kind : uint8_t { kSet, kDelete };
@@ -84,7 +71,6 @@ struct RingMetrics {
 };
 
 struct SurveyAnswer {
-  NodeId node = 0;
   std::string name;   // The node's name, which is empty if it has not joined a cluster.
   std::string bytes;  // The encoding depends on the topic, and has not been validated.
 };

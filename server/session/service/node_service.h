@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/survey_topic.h"
 #include "protocol/resp/writer.h"
+#include "replication/membership/changes/change.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/gossip/rumours.h"
 #include "replication/notifications/changes.h"
@@ -17,6 +17,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
+#include "replication/survey/topic.h"
 #include "server/access/users.h"
 #include "server/session/service/admin_requests.h"
 
@@ -71,7 +72,7 @@ class NodeService {
   /// keys_done().
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
   /// Puts a question to all nodes. Completes with survey_done() within about a second.
-  virtual void survey(ClientToken token, peer::SurveyTopic topic, std::string request) = 0;
+  virtual void survey(ClientToken token, survey::Topic topic, std::string request) = 0;
   /// Implements RING REPORT. text_done() receives the encoded reply.
   virtual void report_cluster(ClientToken token, resp::RespVersion version,
                               bool with_partitions) = 0;
@@ -84,7 +85,7 @@ class NodeService {
   virtual void info(ClientToken token, std::vector<std::string> sections) = 0;
   /// Stages or commits a ring change. number_done() receives the new epoch, or the current epoch if
   /// the change was only staged. Errors go to status_done().
-  virtual void change_ring(ClientToken token, RingRequest request) = 0;
+  virtual void change_ring(ClientToken token, membership::RingChange request) = 0;
   /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
   /// status_done().
   virtual void drain(ClientToken token, bool is_forced) = 0;

@@ -39,7 +39,7 @@ class OkService final : public session::NodeService {
   void await(ClientToken, const Await&) override {}
   void count_keys(ClientToken token, DatabaseId database) override;
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void survey(ClientToken token, peer::SurveyTopic, std::string) override {
+  void survey(ClientToken token, survey::Topic, std::string) override {
     hub_.survey_done(token, {});
   }
   void report_cluster(ClientToken token, resp::RespVersion, bool) override {
@@ -56,7 +56,7 @@ class OkService final : public session::NodeService {
   void undrain(ClientToken token) override { hub_.status_done(token, ""); }
   void can_stop(ClientToken token, std::string) override { hub_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { hub_.status_done(token, ""); }
-  void change_ring(ClientToken token, session::RingRequest) override {
+  void change_ring(ClientToken token, membership::RingChange) override {
     hub_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
   void ring_metrics(ClientToken token) override { hub_.ring_metrics_done(token, {}); }
