@@ -9,7 +9,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, core::LocalKeyState* he
     return core_.store.load(op.key.ref(), held);
   }
   core::HintsOfKey hints;
-  const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
+  const LoadStatus status = core_.hint_store.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {
     return status;
   }
@@ -26,7 +26,7 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
       core::LocalKeyState held{std::move(hints.state)};
       then(loaded, status, held, now);
     };
-    return core_.loads.wait_for_hints(op.key.ref(), requests_.resume(op, take));
+    return core_.hint_store.read(op.key.ref(), requests_.resume(op, take));
   }
   auto take = [this, then = std::move(then)](CoordinatedOp& loaded, bool ok, const KeyRef&,
                                              core::LocalKeyState& held, Now now) {

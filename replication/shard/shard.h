@@ -18,26 +18,24 @@
 #include "replication/core/store/key_loads.h"
 #include "replication/core/waiting/key_waits.h"
 #include "replication/eviction/evictor.h"
+#include "replication/maintenance/damage_repair.h"
+#include "replication/maintenance/field_expirer.h"
+#include "replication/maintenance/reaper.h"
+#include "replication/maintenance/replica_eraser.h"
+#include "replication/maintenance/tree_keeper.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
-#include "replication/repair/anti_entropy.h"
-#include "replication/repair/bootstrap.h"
-#include "replication/repair/damage_repair.h"
-#include "replication/repair/field_expirer.h"
-#include "replication/repair/hinted_handoff.h"
-#include "replication/repair/ownership_handoff.h"
-#include "replication/repair/reaping/reaper.h"
-#include "replication/repair/resync.h"
-#include "replication/repair/site_repair.h"
-#include "replication/repair/sweep.h"
-#include "replication/repair/tree_keeper.h"
 #include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
-#include "replication/replica/tree_responder.h"
+#include "replication/sync/anti_entropy.h"
+#include "replication/sync/bootstrap.h"
+#include "replication/sync/hinted_handoff.h"
+#include "replication/sync/ownership_handoff.h"
+#include "replication/sync/site_repair.h"
 
 namespace kindred::shard {
 
@@ -133,7 +131,7 @@ class Shard {
   /// handing off leaderships and hints. Passing false returns the shard to normal service.
   void yield(bool yields = true) {
     core_.yields = yields;
-    hinted_handoff_.on_yield();
+    hinted_handoff_.hurry(/*target=*/0);
     leadership_.on_yield();
   }
   /// Counts the log groups that this shard leads and that have another live replica to succeed it.
@@ -146,7 +144,7 @@ class Shard {
   }
   /// Fetches the writes that this node has missed. A later tick() calls `done`, which must not call
   /// into the shard. Do not call this again before then.
-  void catch_up(std::function<void()> done) { resync_.start(std::move(done)); }
+  void catch_up(std::function<void()> done) { anti_entropy_.resync(std::move(done)); }
   /// Sets whether the cluster clock is synchronised, which is assumed by default (see
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
   /// wrong, and the caller must not submit any.
@@ -231,9 +229,9 @@ class Shard {
   }
   /// Like repair(), but first has every replica verify its stored data and repair any damage.
   void scrub_and_repair(uint16_t partition, RepairToken token, Now now) {
-    scrubber_.request(
-        partition, /*everywhere=*/true,
-        std::bind_front(&repair::AntiEntropy::repair, &anti_entropy_, partition, token), now);
+    scrubber_.request(partition, /*everywhere=*/true,
+                      std::bind_front(&sync::AntiEntropy::repair, &anti_entropy_, partition, token),
+                      now);
   }
   /// Verifies the stored data of all local replicas as soon as possible.
   void scrub_all(Now now);
@@ -342,11 +340,7 @@ class Shard {
   void receive_one(NodeId from, const FetchReply& message, Now now);
   void receive_one(NodeId from, const Forward& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
-  void receive_one(NodeId from, const TreeReply& message, Now now);
-  void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
   void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
-  void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
-                  Now now);
 
   struct SlotListing {
     uint16_t slot = 0;
@@ -358,6 +352,8 @@ class Shard {
   void list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
                  Now now);
 
+  void exchange_for_leader(uint16_t partition, NodeId peer, Now now,
+                           std::function<void(bool ok)> done);
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
@@ -368,23 +364,23 @@ class Shard {
   replica::KeySync key_sync_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
-  repair::ReplicaBootstrap bootstrap_;
-  repair::OwnershipHandoff ownership_handoff_;
-  repair::HintedHandoff hinted_handoff_;
   coordinator::Scanner scanner_;
-  repair::Sweep sweep_;
-  repair::Scrubber scrubber_{core_};
-  repair::DamageRepair damage_repair_{core_, key_sync_, leadership_, sweep_};
-  repair::TreeKeeper tree_keeper_;
-  replica::TreeResponder tree_responder_;
-  repair::AntiEntropy anti_entropy_;
-  repair::Resync resync_{core_, anti_entropy_};
-  repair::SiteRepair site_repair_{
-      core_, anti_entropy_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
-  repair::Reaper reaper_;
+  sync::PartitionSync sync_{core_, replica_, key_sync_};
+  sync::ReplicaBootstrap bootstrap_{sync_};
+  sync::OwnershipHandoff ownership_handoff_{sync_};
+  sync::HintedHandoff hinted_handoff_{sync_};
+  sync::AntiEntropy anti_entropy_{sync_};
+  sync::SiteRepair site_repair_{
+      sync_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
+  maintenance::Scrubber scrubber_{core_};
+  maintenance::TreeKeeper tree_keeper_{core_, scrubber_};
+  maintenance::DamageRepair damage_repair_{core_, key_sync_, leadership_};
+  maintenance::ReplicaEraser eraser_{core_, coordinator_};
+  maintenance::Reaper reaper_{core_};
+  maintenance::RoundLookup round_lookup_{core_};
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  repair::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
+  maintenance::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
   std::list<SlotListing> listings_;

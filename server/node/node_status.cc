@@ -95,7 +95,7 @@ metrics::NodeMetrics NodeStatus::snapshot(std::vector<metrics::WorkerMetrics> wo
   metrics.swim = membership.gossip_metrics();
   metrics.version = sources_.version;
   metrics.node_name = membership.record().name;
-  metrics.durability = repair::durability_word(
+  metrics.durability = sync::durability_word(
       worker::effective_durability(config.durability, sources_.storage.capabilities()));
   metrics.node_id = membership.self();
   if (cluster != nullptr) {

@@ -130,8 +130,8 @@ Result<NodeFiles> NodeDirectory::read_node_files() const {
   NodeFiles files;
   files.record = std::move(*node_record);
   const auto boot = read(kBootFile).value_or("");  // An unreadable file counts as damaged.
-  repair::BootRecord before;
-  if (boot && repair::decode_boot_record(*boot, &before)) {
+  sync::BootRecord before;
+  if (boot && sync::decode_boot_record(*boot, &before)) {
     files.boot = before;
   } else if (boot) {
     files.warning = "'" + path_of(kBootFile) +

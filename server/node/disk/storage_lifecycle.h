@@ -11,7 +11,7 @@
 #include "protocol/record/saved_replica.h"
 #include "replication/membership/node_record.h"
 #include "replication/ports/ports.h"
-#include "replication/repair/boot_record.h"
+#include "replication/sync/boot_record.h"
 #include "server/config/config.h"
 #include "server/log/log.h"
 #include "server/node/disk/node_directory.h"
@@ -83,13 +83,13 @@ class StorageLifecycle {
  private:
   Result<> open_engine(const plugins::OpenOptions& options);
   Result<> salvage(const plugins::OpenOptions& options, const plugins::Status& damage);
-  Result<> record_startup(const repair::BootSituation& situation);
+  Result<> record_startup(const sync::BootSituation& situation);
   Result<> start_read_only(const std::string& error);
   Result<> record_bootstrap_needed(bool is_needed);
   Result<> write_loaded_record() const;
   Result<> erase_former_cluster_data();
-  Result<> adopt_saved_trees(const repair::BootSituation& situation);
-  repair::BootRecord boot_record(Durability durability) const;
+  Result<> adopt_saved_trees(const sync::BootSituation& situation);
+  sync::BootRecord boot_record(Durability durability) const;
   bool accepts_writes() const { return worst_fault() == StorageFault::kNone; }
 
   const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.
