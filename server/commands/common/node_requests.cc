@@ -20,7 +20,7 @@ void request_result(Call& call, ServiceRequest request, ResultRenderer<Result> r
                     const char* success = "OK") {
   const ResultRenderer<NodeResponse> reply = [render, success](Call& later, NodeResponse& given) {
     Result* const result = std::get_if<Result>(&given);
-    result != nullptr&& render ? render(later, *result) : later.reply().simple_string(success);
+    (result != nullptr && render) ? render(later, *result) : later.reply().simple_string(success);
   };
   start_async(call, [ask = std::move(request), reply](Call& lasting) {
     return await_response(lasting, ask, reply);

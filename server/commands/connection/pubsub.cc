@@ -61,16 +61,15 @@ using PollKind = notifications::PollQuery::Kind;
 
 /// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
 /// publisher receives its reply.
-template <PollKind kKind>
-Async<> query_subscribers(Call& call) {
+Async<> query_subscribers(Call& call, PollKind kind) {
   const bool is_sharded =
       subscription_kind_of(call.spec().id) == session::SubscriptionKind::kShardChannel;
-  notifications::PollQuery query{kKind, is_sharded};
+  notifications::PollQuery query{kind, is_sharded};
   std::vector<std::string> channels;
-  if (kKind == PollKind::kPublish) {
+  if (kind == PollKind::kPublish) {
     query.words.emplace_back(call.arg(1));
     query.add_message(call.arg(2));
-  } else if (kKind == PollKind::kChannels) {
+  } else if (kind == PollKind::kChannels) {
     query.words.emplace_back(call.arg_count() == 3 ? call.arg(2) : "*");
   } else {
     channels.assign(call.args().begin() + 2, call.args().end());
@@ -84,20 +83,25 @@ Async<> query_subscribers(Call& call) {
     co_return call.error(resp::kGlobTooCostlyError);
   }
   resp::ReplyWriter& reply = call.reply();
-  if (kKind == PollKind::kChannels) {
+  if (kind == PollKind::kChannels) {
     reply.array(tally.size());
     for (const auto& [name, count] : tally) {
       reply.bulk(name);
     }
-  } else if (kKind == PollKind::kListeners) {
+  } else if (kind == PollKind::kListeners) {
     reply.array(2 * channels.size());
     for (const std::string& name : channels) {
       reply.bulk(name);
       reply.integer(static_cast<int64_t>(tally[name]));
     }
   } else {
-    reply.integer(static_cast<int64_t>(kKind == PollKind::kPatterns ? tally.size() : tally[""]));
+    reply.integer(static_cast<int64_t>(kind == PollKind::kPatterns ? tally.size() : tally[""]));
   }
+}
+
+template <PollKind kKind>
+void run_subscriber_query(Call& call) {
+  start_async(call, [](Call& lasting) { return query_subscribers(lasting, kKind); });
 }
 
 void run_subscribe(Call& call) {
@@ -128,7 +132,7 @@ void run_unsubscribe(Call& call) {
 
 void run_pubsub_channels(Call& call) {
   call.arg_count() > 3 ? call.error(subcommand_error(call))
-                       : run_async<query_subscribers<PollKind::kChannels>>(call);
+                       : run_subscriber_query<PollKind::kChannels>(call);
 }
 
 constexpr CommandSpec kPubsubSubcommands[] = {
@@ -142,14 +146,14 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .syntax = "[pattern]"},
     help_subcommand("pubsub|help", "6.2.0"),
     {.name = "pubsub|numpat",
-     .run = run_async<query_subscribers<PollKind::kPatterns>>,
+     .run = run_subscriber_query<PollKind::kPatterns>,
      .arity = 2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "2.8.0",
      .complexity = "O(1)",
      .summary = "Returns the number of distinct patterns subscribed to across all nodes."},
     {.name = "pubsub|numsub",
-     .run = run_async<query_subscribers<PollKind::kListeners>>,
+     .run = run_subscriber_query<PollKind::kListeners>,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "2.8.0",
@@ -167,7 +171,7 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .syntax = "[pattern]"},
     {.name = "pubsub|shardnumsub",
      .id = CommandId::kPubsubShardnumsub,
-     .run = run_async<query_subscribers<PollKind::kListeners>>,
+     .run = run_subscriber_query<PollKind::kListeners>,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
      .since = "7.0.0",
@@ -193,7 +197,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .syntax = "pattern [pattern ...]"},
     {.name = "publish",
      .id = CommandId::kPublish,
-     .run = run_async<query_subscribers<PollKind::kPublish>>,
+     .run = run_subscriber_query<PollKind::kPublish>,
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},
@@ -220,7 +224,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .syntax = "[pattern ...]"},
     {.name = "spublish",
      .id = CommandId::kSpublish,
-     .run = run_async<query_subscribers<PollKind::kPublish>>,
+     .run = run_subscriber_query<PollKind::kPublish>,
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},

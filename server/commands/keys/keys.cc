@@ -434,7 +434,9 @@ Async<bool> count_replicas(Call& call, const std::vector<AwaitedKey>& keys, int6
   // because the clock does not advance between passes that are answered at once.
   const uint64_t now_ms = call.now_ms();
   const uint64_t attempt_ms = std::min(until_ms - std::min(until_ms, began_ms), kWaitAttemptMs);
-  co_return attainable < replicas&& now_ms<until_ms && now_ms - began_ms> attempt_ms / 2;
+  const bool has_waited = now_ms - began_ms > attempt_ms / 2;
+  const bool may_grow = has_waited && attainable < replicas && now_ms < until_ms;
+  co_return may_grow;
 }
 
 /// Implements WAIT and WAITAOF, which reply with the lowest count of any key. It makes short

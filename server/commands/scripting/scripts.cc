@@ -27,19 +27,23 @@ namespace {
 // --- the busy scripts of all nodes ---
 
 /// Implements SCRIPT KILL and FUNCTION KILL.
-template <bool kOfFunctions>
-Async<> kill_busy_scripts(Call& call) {
+Async<> kill_busy_scripts(Call& call, bool of_functions) {
   AsyncTask::of(call).release_arguments();
   notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kKillScripts,
-                                 .number = kOfFunctions ? 1U : 0U};
+                                 .number = of_functions ? 1U : 0U};
   const notifications::Tally tally = co_await poll_nodes(call, std::move(query));
   if (tally.contains(notifications::kill_result::kKilled)) {
     call.reply().ok();
   } else if (tally.contains(notifications::kill_result::kOtherKind)) {
-    call.error(session::busy_error(!kOfFunctions));
+    call.error(session::busy_error(!of_functions));
   } else {
     call.error("NOTBUSY No scripts in execution right now.");
   }
+}
+
+template <bool kOfFunctions>
+void run_script_kill(Call& call) {
+  start_async(call, [](Call& lasting) { return kill_busy_scripts(lasting, kOfFunctions); });
 }
 
 /// Reports the longest-running function in the cluster.
@@ -186,7 +190,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .audited = true},
     help_subcommand("script|help", "5.0.0"),
     {.name = "script|kill",
-     .run = run_async<kill_busy_scripts<false>>,
+     .run = run_script_kill<false>,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
      .since = "2.6.0",
@@ -508,7 +512,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .audited = true},
     help_subcommand("function|help", "7.0.0"),
     {.name = "function|kill",
-     .run = run_async<kill_busy_scripts<true>>,
+     .run = run_script_kill<true>,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
      .since = "7.0.0",
