@@ -19,6 +19,8 @@ constexpr uint64_t kFieldGraceMs = core::FieldExpiryQueue::kGraceMs;
 /// A failed attempt is repeated after this time. Other replicas give the leader as long to act.
 constexpr uint64_t kFieldRetryMs = 1000;
 constexpr size_t kFieldAttemptsMax = 128;
+/// Purges wait for other sites, so they must leave room for the removal of fields.
+constexpr ptrdiff_t kPurgesMax = kFieldAttemptsMax / 2;
 
 }  // namespace
 
@@ -89,7 +91,7 @@ void FieldExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeyState
   const bool has_key_expired =
       stats.expiry_time_ms > kRetiredFieldMs && stats.expiry_time_ms <= now.cluster_ms;
   if (has_key_expired || !core_.topology.cluster().holds(key.partition, core_.self)) {
-    return purge_or_finish(key, held, 0, now);
+    return start_purge(key, held, now) ? void() : finish(key.hash, 0);
   }
   const uint64_t expiry_ms = held.large != nullptr ? held.large->field_expiries().first_ms
                                                    : ExpiryTimes(held.state).next_field_expiry_ms();
@@ -102,12 +104,16 @@ void FieldExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeyState
   Attempt& attempt = attempts_.at(key.hash);
   attempt.until_ms = now.cluster_ms - grace_ms;
   const bool has_expired = expiry_ms != 0 && expiry_ms <= attempt.until_ms;
-  if (!has_expired && !(has_retired && is_complete)) {
-    return purge_or_finish(key, held, expiry_ms == 0 ? 0 : expiry_ms + grace_ms, now);
-  }
   if (has_expired) {
     // If the removal is overdue, as it is without a majority, caches must not wait for it.
     core_.notifications.note_arrival(key, stamp_at_ms(expiry_ms), now);
+  }
+  // The purge comes first, because fields that expire continuously would otherwise starve it.
+  if (start_purge(key, held, now)) {
+    return;
+  }
+  if (!has_expired && !(has_retired && is_complete)) {
+    return finish(key.hash, expiry_ms == 0 ? 0 : expiry_ms + grace_ms);
   }
   attempt.is_purge = false;
   if (!leadership_.leads(key.partition)) {
@@ -159,21 +165,25 @@ void FieldExpirer::on_fetched(uint64_t key_hash, const replica::CaughtUp& result
                        std::bind_front(&FieldExpirer::raise_floor, this));
 }
 
-/// Continues with a key that has no fields to remove. An attempt purges at most once. If that
-/// fails, the key's next write asks for another attempt.
-void FieldExpirer::purge_or_finish(const KeyRef& key, const core::LocalKeyState& held,
-                                   uint64_t next_ms, Now now) {
+/// Returns false if the key needs no purge, or cannot have one now. An attempt purges at most once.
+/// If that fails, the key's next write asks for another attempt.
+bool FieldExpirer::start_purge(const KeyRef& key, const core::LocalKeyState& held, Now now) {
   Attempt& attempt = attempts_.at(key.hash);
   // An EXPIRE that ran just before the expiry time may still be on its way to its quorum.
-  attempt.until_ms = now.cluster_ms - core_.config.request_timeout_ms - core_.config.clock_error_ms;
+  const uint64_t settled_ms =
+      now.cluster_ms - core_.config.request_timeout_ms - core_.config.clock_error_ms;
+  const auto is_purge = [](const auto& other) { return other.second.is_purge; };
   if (attempt.is_purge || core_.topology.scope_of(key) != QuorumScope::kLocal ||
-      !core_.replicas.serves(key.partition) || held.purgeable_expiry_ms(attempt.until_ms) == 0 ||
-      core_.updates.is_busy(key) || !reaches_every_site(key.partition)) {
-    return finish(key.hash, next_ms);
+      !core_.replicas.serves(key.partition) || held.purgeable_expiry_ms(settled_ms) == 0 ||
+      !reaches_every_site(key.partition) ||
+      std::ranges::count_if(attempts_, is_purge) >= kPurgesMax) {
+    return false;
   }
+  attempt.until_ms = settled_ms;
   attempt.actor = core_.replicas.at(key.partition).actor;
   attempt.is_purge = attempt.may_remove = true;
   fetch_from_peers(attempt, now);
+  return true;
 }
 
 /// The other replicas receive the new floor with the key's next write or repair.

@@ -46,8 +46,7 @@ class FieldExpirer {
   void wait_for_leader(Attempt& attempt, uint64_t expiry_ms, Now now);
   void fetch_from_peers(Attempt& attempt, Now now);
   void on_fetched(uint64_t key_hash, const replica::CaughtUp& result, Now now);
-  void purge_or_finish(const KeyRef& key, const core::LocalKeyState& held, uint64_t next_ms,
-                       Now now);
+  bool start_purge(const KeyRef& key, const core::LocalKeyState& held, Now now);
   void raise_floor(bool ok, const KeyRef& key, const core::LocalKeyState& held, Now now);
   void submit(const Attempt& attempt, Now now);
   void on_reply(uint64_t key_hash, atomic::Forwarder::Result result, const ExecuteReply* reply,
