@@ -10,12 +10,6 @@ bool Surveys::set_members(NodeId own_id, std::vector<Peer> others) {
   if (own_id == self_ && others == peers_) {
     return false;
   }
-  if (own_id != self_) {
-    // The node has just joined. It answers again under its new id, and must not count twice.
-    for (auto& [id, survey] : open_) {
-      survey.answers.erase(self_);
-    }
-  }
   self_ = own_id;
   peers_ = std::move(others);
   live_peers_.clear();
@@ -26,8 +20,20 @@ bool Surveys::set_members(NodeId own_id, std::vector<Peer> others) {
   }
   std::ranges::sort(live_peers_);
   std::erase_if(overdue_, [this](NodeId node) { return !is_live(node); });
+  // A former member must not count towards a majority of the members. Neither must the answer that
+  // this node gave before it joined, because it answers again under its new id.
+  for (auto& [id, survey] : open_) {
+    if (survey.question.nodes.empty()) {
+      std::erase_if(survey.answers,
+                    [this](const auto& answer) { return !is_member(answer.first); });
+    }
+  }
   schedule(open_.empty() ? kNever : 0);
   return true;
+}
+
+bool Surveys::is_member(NodeId node) const {
+  return node == self_ || std::ranges::count(peers_, node, &Peer::id) != 0;
 }
 
 bool Surveys::is_live(NodeId node) const {
@@ -93,8 +99,7 @@ void Surveys::take_reply(NodeId from, Reply reply, uint64_t now_us) {
   }
   Survey& survey = found->second;
   const std::vector<NodeId>& nodes = survey.question.nodes;
-  if (nodes.empty() ? from != self_ && std::ranges::count(peers_, from, &Peer::id) == 0
-                    : std::ranges::count(nodes, from) == 0) {
+  if (nodes.empty() ? !is_member(from) : std::ranges::count(nodes, from) == 0) {
     return;
   }
   // The callback is copied, because cancelling the survey destroys the original.

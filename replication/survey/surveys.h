@@ -134,6 +134,7 @@ class Surveys {
     Answers answers = {};
   };
 
+  bool is_member(NodeId node) const;
   void send(std::vector<NodeId> nodes, Message message);
   void schedule(uint64_t due_us);
   void take_reply(NodeId from, Reply reply, uint64_t now_us);

@@ -79,6 +79,15 @@ TEST_F(SurveysTest, DoesNotWaitForAMemberThatWentDown) {
   EXPECT_EQ(results_.size(), 1U);
 }
 
+TEST_F(SurveysTest, OmitsTheAnswerOfAMemberThatHasBeenRemovedSince) {
+  surveys_.set_members(1, {{2, true}, {3, true}});
+  const uint64_t id = ask({});
+  answer(2, id, "removed");
+  surveys_.set_members(1, {{3, true}});
+  answer(3, id, "peer");
+  EXPECT_EQ(results_.at(0), (Answers{{1, "own"}, {3, "peer"}}));
+}
+
 TEST_F(SurveysTest, AnOrderedRequestIsNeverRepeated) {
   const uint64_t id = ask({.topic = Topic::kWorkers, .nodes = {2}});
   surveys_.tick(999'999);
