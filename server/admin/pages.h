@@ -38,8 +38,7 @@ class PasswordChecker {
   explicit PasswordChecker(LogFailure log_failure) : log_failure_(std::move(log_failure)) {}
 
   /// Returns the authenticated user, or a response with status 401 or 429. `now_ms` is the
-  /// monotonic
-  /// time.
+  /// monotonic time.
   Checked<std::shared_ptr<const access::User>> check(const HttpRequest& request,
                                                      const BasicCredentials& given,
                                                      const access::Users& users, uint64_t now_ms);
