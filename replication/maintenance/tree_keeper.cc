@@ -276,7 +276,11 @@ void TreeKeeper::finish_scan(Now now) {
       if (swept->must_repeat) {
         core_.replicas.sweep(partition);
       }
-      tick(now);  // After a flush, many replicas are waiting, and most may be small.
+      // After a flush, many replicas are waiting, and most may be small. The first count has no
+      // budget, so only the ticks pace it.
+      if (!is_counting_) {
+        tick(now);
+      }
     }
     return;
   }

@@ -83,8 +83,8 @@ void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
     return start_emptying(partition, agreed);
   }
   replica.mark.round = agreed;
-  save(partition,
-       replica.mark);  // If it is lost, the replica learns the round from its peers again.
+  // If this write is lost, the replica learns the round from its peers again.
+  save(partition, replica.mark);
 }
 
 /// Empties and bootstraps a replica that missed a tombstone cleanup round. It may hold deleted keys
