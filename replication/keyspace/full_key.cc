@@ -7,6 +7,12 @@ namespace kindred {
 
 namespace {
 
+// A prefix consists of this mark, the low part of the database id and a hash tag of four bytes. A
+// long prefix also has the high part of the id.
+constexpr std::string_view kKeyMark = "\xff\xfeKdb";
+constexpr std::size_t kKeyPrefixBytes = kKeyMark.size() + 5;
+static_assert(kLongKeyPrefixBytes == kKeyPrefixBytes + 1);
+
 using SlotTag = std::array<char, 2>;
 
 /// CRC16 maps four byte pairs to each slot, and at least two of them can be hash tags because they
@@ -57,14 +63,21 @@ std::string prefixed(DatabaseId database, SlotIndex slot, std::string_view name)
 
 }  // namespace
 
-KeyPrefix read_key_prefix(std::string_view full_key) {
-  const auto low = static_cast<uint8_t>(full_key[kKeyMark.size()]);
-  const SlotTag tag = {full_key[kKeyMark.size() + 2], full_key[kKeyMark.size() + 3]};
-  if (full_key.size() < kLongKeyPrefixBytes || !marks_long_prefix(tag)) {
-    return {low, kKeyPrefixBytes};
+KeyFields decode_key_prefix(std::string_view full_key) {
+  if (full_key.size() < kKeyPrefixBytes || !full_key.starts_with(kKeyMark)) {
+    return {0, full_key};
+  }
+  const std::string_view fields = full_key.substr(kKeyMark.size());
+  const auto low = static_cast<uint8_t>(fields[0]);
+  if (low >= kBasicDatabases || fields[1] != '{' || fields[4] != '}') {
+    return {0, full_key};
+  }
+  if (full_key.size() < kLongKeyPrefixBytes || !marks_long_prefix({fields[2], fields[3]})) {
+    return {low, full_key.substr(kKeyPrefixBytes)};
   }
   const auto high = static_cast<uint8_t>(full_key[kKeyPrefixBytes]);
-  return {static_cast<DatabaseId>(high * kBasicDatabases + low), kLongKeyPrefixBytes};
+  return {static_cast<DatabaseId>(high * kBasicDatabases + low),
+          full_key.substr(kLongKeyPrefixBytes)};
 }
 
 std::string full_key(DatabaseId database, SlotIndex slot, std::string_view name) {

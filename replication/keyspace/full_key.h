@@ -33,34 +33,33 @@ inline bool has_database(const DatabaseSet& set, DatabaseId id) {
   return set[id];
 }
 
-inline constexpr std::string_view kKeyMark = "\xff\xfeKdb";
-inline constexpr std::size_t kKeyPrefixBytes = kKeyMark.size() + 5;
-/// The length of the prefix for a database id of kBasicDatabases or more.
-inline constexpr std::size_t kLongKeyPrefixBytes = kKeyPrefixBytes + 1;
+/// The length of the longest prefix.
+inline constexpr std::size_t kLongKeyPrefixBytes = 11;
 
+/// The fields of a full key. `name` is what clients see, and points into the full key.
+struct KeyFields {
+  DatabaseId database = 0;
+  std::string_view name;
+};
+
+/// The part of decode_full_key() that is not inlined.
+[[nodiscard]] KeyFields decode_key_prefix(std::string_view full_key);
+
+/// The only decoder of full keys. It accepts any bytes. Thread-safe.
+inline KeyFields decode_full_key(std::string_view full_key) {
+  // Checking the first byte rejects nearly all keys without a function call.
+  return full_key.starts_with('\xff') ? decode_key_prefix(full_key) : KeyFields{0, full_key};
+}
+inline DatabaseId database_of(std::string_view full_key) {
+  return decode_full_key(full_key).database;
+}
+inline std::string_view key_name(std::string_view full_key) {
+  return decode_full_key(full_key).name;
+}
 /// Returns whether `key` starts with a full-key prefix. A client's key name that happens to start
 /// with one is escaped by adding another.
 inline bool has_key_prefix(std::string_view key) {
-  // Checking the first byte rejects nearly all keys without a function call.
-  return key.size() >= kKeyPrefixBytes && key.front() == kKeyMark.front() &&
-         key.starts_with(kKeyMark) &&
-         static_cast<uint8_t>(key[kKeyMark.size()]) < kBasicDatabases &&
-         key[kKeyMark.size() + 1] == '{' && key[kKeyPrefixBytes - 1] == '}';
-}
-
-struct KeyPrefix {
-  DatabaseId database = 0;
-  uint8_t bytes = 0;
-};
-/// Decodes the prefix of a key for which has_key_prefix() is true. Thread-safe.
-KeyPrefix read_key_prefix(std::string_view full_key);
-
-inline DatabaseId database_of(std::string_view full_key) {
-  return has_key_prefix(full_key) ? read_key_prefix(full_key).database : 0;
-}
-/// Returns the name that clients see, as a view into `full_key`.
-inline std::string_view key_name(std::string_view full_key) {
-  return has_key_prefix(full_key) ? full_key.substr(read_key_prefix(full_key).bytes) : full_key;
+  return key_name(key).size() != key.size();
 }
 
 /// Returns the key under which `name` is stored in `database`. If necessary, it gets a prefix that

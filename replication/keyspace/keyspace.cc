@@ -26,18 +26,26 @@ QuorumRange range_of(const Keyspaces& keyspaces, uint8_t Keyspace::*number, uint
   return range;
 }
 
+/// Returns the keyspace with the most specific pattern among those that `applies` accepts, or null.
+const Keyspace* most_specific(const Keyspaces& keyspaces, const auto& applies) {
+  const Keyspace* best = nullptr;
+  for (const Keyspace& keyspace : keyspaces) {
+    if (applies(keyspace) &&
+        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
+      best = &keyspace;
+    }
+  }
+  return best;
+}
+
 /// Returns a setting from the most specific keyspace that covers `pattern` and sets it, or null.
 template <typename Setting>
 const Setting* inherited(const Keyspaces& keyspaces, std::string_view pattern,
                          Setting Keyspace::*setting) {
-  const Keyspace* closest = nullptr;
-  for (const Keyspace& keyspace : keyspaces) {
-    if (keyspace.*setting != Setting{} && is_within(pattern, keyspace.pattern) &&
-        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
-      closest = &keyspace;
-    }
-  }
-  return closest == nullptr ? nullptr : &(closest->*setting);
+  const Keyspace* found = most_specific(keyspaces, [&](const Keyspace& keyspace) {
+    return keyspace.*setting != Setting{} && is_within(pattern, keyspace.pattern);
+  });
+  return found == nullptr ? nullptr : &(found->*setting);
 }
 
 }  // namespace
@@ -48,8 +56,9 @@ bool matches_key_name(std::string_view pattern, std::string_view name) {
 }
 
 bool fits(std::string_view pattern, std::string_view key) {
-  return database_of(pattern) == database_of(key) &&
-         matches_key_name(key_name(pattern), key_name(key));
+  const KeyFields wanted = decode_full_key(pattern);
+  const KeyFields given = decode_full_key(key);
+  return wanted.database == given.database && matches_key_name(wanted.name, given.name);
 }
 
 bool is_more_specific(std::string_view pattern, std::string_view other) {
@@ -83,25 +92,14 @@ bool is_valid(const Keyspaces& keyspaces) {
 }
 
 const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key) {
-  const Keyspace* closest = nullptr;
-  for (const Keyspace& keyspace : keyspaces) {
-    if (fits(keyspace.pattern, key) &&
-        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
-      closest = &keyspace;
-    }
-  }
-  return closest;
+  return most_specific(keyspaces, [key](const Keyspace& one) { return fits(one.pattern, key); });
 }
 
 bool is_evictable(const Keyspaces& keyspaces, std::string_view key) {
-  const Keyspace* best = nullptr;
-  for (const Keyspace& keyspace : keyspaces) {
-    if (keyspace.evict.has_value() && fits(keyspace.pattern, key) &&
-        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
-      best = &keyspace;
-    }
-  }
-  return best == nullptr || *best->evict;
+  const Keyspace* found = most_specific(keyspaces, [key](const Keyspace& one) {
+    return one.evict.has_value() && fits(one.pattern, key);
+  });
+  return found == nullptr || *found->evict;
 }
 
 const Keyspace* find_pattern(const Keyspaces& keyspaces, std::string_view pattern) {
@@ -117,14 +115,8 @@ bool is_within(std::string_view inner, std::string_view outer) {
 }
 
 const Keyspace* covering_keyspace(const Keyspaces& keyspaces, std::string_view pattern) {
-  const Keyspace* best = nullptr;
-  for (const Keyspace& keyspace : keyspaces) {
-    if (is_within(pattern, keyspace.pattern) &&
-        (best == nullptr || is_more_specific(keyspace.pattern, best->pattern))) {
-      best = &keyspace;
-    }
-  }
-  return best;
+  return most_specific(keyspaces,
+                       [pattern](const Keyspace& one) { return is_within(pattern, one.pattern); });
 }
 
 uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,

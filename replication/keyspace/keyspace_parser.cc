@@ -40,102 +40,94 @@ bool is_datacenter_name(std::string_view name) {
              std::string::npos;
 }
 
-std::string must_be(std::string_view option, const std::string& what, std::string_view value) {
-  return std::string(option) + " must be " + what + ", not '" + std::string(value) + "'";
-}
-
-std::string check_quorums(const Keyspace& keyspace, uint32_t replicas) {
-  const uint32_t factor = keyspace.replicas != 0 ? keyspace.replicas : replicas;
-  for (const auto& [name, quorum] : {std::pair("r", keyspace.read), {"w", keyspace.write}}) {
-    if (quorum > factor) {
-      return must_be(name, "a number from 1 to N=" + std::to_string(factor),
-                     std::to_string(quorum));
-    }
+/// Fails unless `is_accepted`, with a message that says `what` the option's value must be.
+Result<> require_option(bool is_accepted, std::string_view option, const std::string& what,
+                        std::string_view value) {
+  if (is_accepted) {
+    return {};
   }
-  return {};
+  return make_error(std::string(option) + " must be " + what + ", not '" + std::string(value) +
+                    "'");
 }
 
-std::string set_option(const std::string& option, std::string_view value, Keyspace* keyspace) {
+Result<> set_option(const std::string& option, std::string_view value, Keyspace* keyspace) {
+  const auto must_be = [&](bool is_accepted, const std::string& what) {
+    return require_option(is_accepted, option, what, value);
+  };
+  const std::string word = lower(value);
   if (option == "n" || option == "r" || option == "w") {
     const auto given = number(value, kReplicasMax);
     uint8_t& count = option == "n"   ? keyspace->replicas
                      : option == "r" ? keyspace->read
                                      : keyspace->write;
     count = static_cast<uint8_t>(given.value_or(0));
-    return given ? ""
-                 : must_be(option, "a number from 1 to " + std::to_string(kReplicasMax), value);
+    return must_be(given.has_value(), "a number from 1 to " + std::to_string(kReplicasMax));
   }
-  if (option == "registers") {
-    const std::string word = lower(value);
-    keyspace->has_registers = word == "on";
-    return word == "on" || word == "off" ? "" : must_be(option, "on or off", value);
-  }
-  if (option == "evict" || option == "sloppy") {
-    const bool is_on = lower(value) == "on";
-    (option == "evict" ? keyspace->evict : keyspace->sloppy) = is_on;
-    return is_on || lower(value) == "off" ? "" : must_be(option, "on or off", value);
+  if (option == "registers" || option == "evict" || option == "sloppy") {
+    bool& setting = option == "registers" ? keyspace->has_registers
+                    : option == "evict"   ? keyspace->evict.emplace()
+                                          : keyspace->sloppy.emplace();
+    setting = word == "on";
+    return must_be(word == "on" || word == "off", "on or off");
   }
   if (option == "resolver") {
-    keyspace->resolver = lower(value);
-    return is_resolver_name(keyspace->resolver) ? "" : must_be(option, "a resolver's name", value);
+    keyspace->resolver = word;
+    return must_be(is_resolver_name(word), "a resolver's name");
   }
   if (option == "ttl") {
-    const auto given = number(value, kKeyspaceTtlMsMax);
-    keyspace->ttl_ms = given.value_or(0);
-    return given ? "" : must_be(option, "a number of milliseconds, at least 1", value);
+    keyspace->ttl_ms = number(value, kKeyspaceTtlMsMax).value_or(0);
+    return must_be(keyspace->ttl_ms != 0, "a number of milliseconds, at least 1");
   }
   if (option == "together") {
     keyspace->together = number(value, kTogetherPartsMax, 0);
-    return keyspace->together
-               ? ""
-               : must_be(option, "a number of parts from 0 to " + std::to_string(kTogetherPartsMax),
-                         value);
+    return must_be(keyspace->together.has_value(),
+                   "a number of parts from 0 to " + std::to_string(kTogetherPartsMax));
   }
   if (option == "quorum-scope") {
-    keyspace->scope = lower(value) == "local" ? QuorumScope::kLocal : QuorumScope::kGlobal;
-    return lower(value) == scope_name(*keyspace->scope) ? ""
-                                                        : must_be(option, "global or local", value);
+    keyspace->scope = word == "local" ? QuorumScope::kLocal : QuorumScope::kGlobal;
+    return must_be(word == scope_name(*keyspace->scope), "global or local");
   }
   if (option == "leader-datacenter") {
     keyspace->leader_datacenter = value;
-    return is_datacenter_name(value) ? "" : must_be(option, "a data centre's name", value);
+    return must_be(is_datacenter_name(value), "a data centre's name");
   }
-  return "'" + option +
-         "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-         "quorum-scope, leader-datacenter, evict, sloppy";
+  return make_error(
+      "'" + option +
+      "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
+      "quorum-scope, leader-datacenter, evict, sloppy");
 }
 
 }  // namespace
 
-std::string parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
-                           Keyspace* keyspace, DatabaseId database) {
+Result<Keyspace> parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
+                                DatabaseId database) {
   if (words.empty()) {
-    return "needs a pattern";
+    return make_error("needs a pattern");
   }
   Keyspace parsed;
   parsed.pattern = full_pattern(database, words[0]);
   if (const std::string_view defect = pattern_error(parsed.pattern); !defect.empty()) {
-    return "the pattern " + std::string(defect);
+    return make_error("the pattern " + std::string(defect));
   }
   std::vector<std::string> given;
   for (std::size_t i = 1; i < words.size(); i += 2) {
     const std::string option = lower(words[i]);
     if (i + 1 == words.size()) {
-      return "'" + option + "' needs a value";
+      return make_error("'" + option + "' needs a value");
     }
     if (std::ranges::find(given, option) != given.end()) {
-      return "'" + option + "' is given twice";
+      return make_error("'" + option + "' is given twice");
     }
-    if (std::string error = set_option(option, words[i + 1], &parsed); !error.empty()) {
-      return error;
-    }
+    KINDRED_TRY(set_option(option, words[i + 1], &parsed));
     given.push_back(option);
   }
-  if (std::string error = check_quorums(parsed, replicas); !error.empty()) {
-    return error;
+  const uint32_t factor = parsed.replicas != 0 ? parsed.replicas : replicas;
+  for (const auto& [name, quorum] : {std::pair("r", parsed.read), {"w", parsed.write}}) {
+    KINDRED_TRY(require_option(quorum <= factor, name,
+                               "a number from 1 to N=" + std::to_string(factor),
+                               std::to_string(quorum)));
   }
-  *keyspace = std::move(parsed);
-  return {};
+  return parsed;
 }
 
 std::string keyspace_text(const Keyspace& keyspace) {

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "replication/keyspace/keyspace.h"
 
 namespace kindred {
@@ -11,10 +12,9 @@ namespace kindred {
 /// Parses the arguments of KEYSPACE SET or the `keyspace` directive: a pattern followed by any of
 /// `n N`, `r N`, `w N`, `registers on|off`, `resolver NAME`, `ttl MS`, `together PARTS`,
 /// `quorum-scope global|local`, `leader-datacenter NAME` and `evict on|off`. Options are
-/// case-insensitive and may appear once. `replicas` is the default N. Returns an empty string on
-/// success; otherwise returns the error and leaves `keyspace` unchanged.
-[[nodiscard]] std::string parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
-                                         Keyspace* keyspace, DatabaseId database = 0);
+/// case-insensitive and may appear once. `replicas` is the default N.
+Result<Keyspace> parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
+                                DatabaseId database = 0);
 /// Formats a keyspace in the syntax of parse_keyspace(), omitting default values.
 [[nodiscard]] std::string keyspace_text(const Keyspace& keyspace);
 

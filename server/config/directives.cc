@@ -205,11 +205,11 @@ std::string add_keyspace(Config& config, Words words) {
   // not known yet, because the `replicas` directive may come later in the file.
   constexpr uint32_t kReplicasMax = 16;
   const std::vector<std::string_view> given(words.begin(), words.end());
-  Keyspace keyspace;
-  const std::string error = parse_keyspace(given, kReplicasMax, &keyspace);
-  if (!error.empty()) {
-    return "is invalid: " + error;
+  Result<Keyspace> parsed = parse_keyspace(given, kReplicasMax);
+  if (!parsed) {
+    return "is invalid: " + parsed.error();
   }
+  Keyspace& keyspace = *parsed;
   if (std::ranges::count(config.keyspaces, keyspace.pattern, &Keyspace::pattern) != 0) {
     return "names '" + keyspace.pattern + "' twice";
   }

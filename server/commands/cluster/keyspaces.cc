@@ -63,13 +63,14 @@ uint32_t inherited_replicas(const membership::ClusterConfig& cluster, std::strin
 
 void run_keyspace_set(Call& call) {
   session::KeyspaceRequest request;
-  const std::string error = parse_keyspace(
+  Result<Keyspace> keyspace = parse_keyspace(
       call.args().subspan(2),
       inherited_replicas(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
-      &request.keyspace, call.database_id());
-  if (!error.empty()) {
-    return call.error("ERR " + error);
+      call.database_id());
+  if (!keyspace) {
+    return call.error("ERR " + keyspace.error());
   }
+  request.keyspace = std::move(*keyspace);
   if (const std::string& site = request.keyspace.leader_datacenter; !site.empty()) {
     if (const auto unknown = check_datacenter(*call.service().cluster(), site); !unknown.empty()) {
       return call.error(unknown);

@@ -112,24 +112,19 @@ TEST(KeyspaceTest, AResolverOrATtlChangesNoQuorum) {
 }
 
 std::string refusal(const std::vector<std::string_view>& words) {
-  Keyspace keyspace = with_pattern("untouched");
-  std::string wrong = parse_keyspace(words, 3, &keyspace);
-  EXPECT_EQ(keyspace, with_pattern("untouched")) << "though refused";
-  return wrong;
+  const Result<Keyspace> keyspace = parse_keyspace(words, 3);
+  return keyspace ? "accepted" : keyspace.error();
+}
+
+Keyspace parsed(const std::vector<std::string_view>& words) {
+  return parse_keyspace(words, 3).value();
 }
 
 TEST(KeyspaceWordsTest, ParseAndFormatRoundTrip) {
-  Keyspace keyspace;
-  EXPECT_EQ(
-      parse_keyspace(std::vector<std::string_view>{"cart:*", "R", "1", "w", "3", "Registers", "OFF",
-                                                   "resolver", "Union", "ttl", "60000"},
-                     3, &keyspace),
-      "");
+  Keyspace keyspace = parsed(
+      {"cart:*", "R", "1", "w", "3", "Registers", "OFF", "resolver", "Union", "ttl", "60000"});
   EXPECT_EQ(keyspace_text(keyspace), "cart:* r 1 w 3 registers off resolver union ttl 60000");
-  EXPECT_EQ(
-      parse_keyspace(std::vector<std::string_view>{"one", "registers", "on", "resolver", "lww"}, 3,
-                     &keyspace),
-      "");
+  keyspace = parsed({"one", "registers", "on", "resolver", "lww"});
   EXPECT_EQ(keyspace, with_pattern("one"));
   EXPECT_EQ(keyspace_text(keyspace), "one");
 }
@@ -154,9 +149,7 @@ TEST(KeyspaceWordsTest, ReportsParseErrors) {
 }
 
 TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {
-  Keyspace keyspace;
-  EXPECT_EQ(parse_keyspace(std::vector<std::string_view>{"a*", "R", "4", "N", "5"}, 3, &keyspace),
-            "");
+  const Keyspace keyspace = parsed({"a*", "R", "4", "N", "5"});
   EXPECT_EQ(keyspace.replicas, 5);
   EXPECT_EQ(keyspace_text(keyspace), "a* n 5 r 4");
 }
