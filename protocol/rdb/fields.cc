@@ -1,29 +1,50 @@
 #include "protocol/rdb/fields.h"
 
 #include <liblzf/lzf.h>
-
 #include <algorithm>
+#include <array>
 #include <boost/endian/conversion.hpp>
+#include <cstddef>
 #include <limits>
+
+#include "replication/base/bytes.h"
 
 namespace kindred::rdb {
 
 namespace {
 
-constexpr uint8_t kFourBytesMark = 0x80;
-constexpr uint8_t kEightBytesMark = 0x81;
-
 /// The maximum LZF expansion ratio: three input bytes produce at most 264 output bytes.
 constexpr uint64_t kUnpackedOfPackedMax = 88;
 
-}  // namespace
+// The Jones polynomial 0xad93d23594c935a9 with its bits reversed.
+constexpr uint64_t kPolynomial = 0x95ac9329ac4bc9b5ULL;
+constexpr size_t kStride = sizeof(uint64_t);
 
-LengthHead::LengthHead(uint8_t byte) : low_bits(byte & 0x3f) {
-  constexpr Form kForms[] = {Form::kShort, Form::kTwoBytes, Form::kUnknown, Form::kEncoded};
-  form = byte == kFourBytesMark    ? Form::kFourBytes
-         : byte == kEightBytesMark ? Form::kEightBytes
-                                   : kForms[byte >> 6];
+using Tables = std::array<std::array<uint64_t, 256>, kStride>;
+
+/// Builds the slicing-by-8 tables. Table n holds the CRC of a byte that is followed by n zero
+/// bytes.
+constexpr Tables make_tables() {
+  Tables tables{};
+  for (uint64_t byte = 0; byte < 256; ++byte) {
+    uint64_t crc = byte;
+    for (int bit = 0; bit < 8; ++bit) {
+      crc = (crc >> 1) ^ ((crc & 1) != 0 ? kPolynomial : 0);
+    }
+    tables[0][byte] = crc;
+  }
+  for (size_t i = 1; i < kStride; ++i) {
+    for (size_t byte = 0; byte < 256; ++byte) {
+      const uint64_t before = tables[i - 1][byte];
+      tables[i][byte] = (before >> 8) ^ tables[0][before & 0xff];
+    }
+  }
+  return tables;
 }
+
+constexpr Tables kTables = make_tables();
+
+}  // namespace
 
 void FieldReader::fail(DecodeError defect) {
   defect_ = ok() ? defect : defect_;
@@ -31,20 +52,9 @@ void FieldReader::fail(DecodeError defect) {
 }
 
 uint64_t FieldReader::length() {
-  const LengthHead head(reader_.u8());
-  switch (head.form) {
-    case LengthHead::Form::kShort:
-      return head.low_bits;
-    case LengthHead::Form::kTwoBytes:
-      return uint64_t{head.low_bits} << 8 | reader_.u8();
-    case LengthHead::Form::kFourBytes:
-      return boost::endian::endian_reverse(reader_.u32());
-    case LengthHead::Form::kEightBytes:
-      return boost::endian::endian_reverse(reader_.u64());
-    default:
-      reader_.fail();
-      return 0;
-  }
+  const std::optional<uint64_t> found = read_length([this] { return reader_.u8(); });
+  reader_.expect(found.has_value());
+  return reader_.ok() ? *found : 0;
 }
 
 uint64_t FieldReader::count() {
@@ -57,13 +67,12 @@ uint64_t FieldReader::count() {
 }
 
 std::string_view FieldReader::string() {
-  ByteReader ahead = reader_;
-  const LengthHead head(ahead.u8());
-  if (head.form != LengthHead::Form::kEncoded || !ahead.ok()) {
+  const std::optional<StringEncoding> encoding = string_encoding_of(ByteReader(reader_).u8());
+  if (!encoding) {
     return reader_.raw(length());
   }
-  reader_ = ahead;
-  return encoded_string(static_cast<StringEncoding>(head.low_bits));
+  skip(1);
+  return encoded_string(*encoding);
 }
 
 std::string_view FieldReader::encoded_string(StringEncoding encoding) {
@@ -120,6 +129,21 @@ void FieldWriter::length(uint64_t length) {
     bytes_.u8(kEightBytesMark);
     bytes_.u64(boost::endian::endian_reverse(length));
   }
+}
+
+uint64_t crc64(uint64_t crc, std::string_view bytes) {
+  for (; bytes.size() >= kStride; bytes.remove_prefix(kStride)) {
+    crc ^= load_le<uint64_t>(bytes.data());
+    uint64_t next = 0;
+    for (size_t i = 0; i < kStride; ++i) {
+      next ^= kTables[kStride - 1 - i][(crc >> (8 * i)) & 0xff];
+    }
+    crc = next;
+  }
+  for (const char byte : bytes) {
+    crc = (crc >> 8) ^ kTables[0][(crc ^ static_cast<uint8_t>(byte)) & 0xff];
+  }
+  return crc;
 }
 
 }  // namespace kindred::rdb

@@ -2,27 +2,44 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include "replication/base/bytes.h"
 
-// The length and string encodings of DUMP payloads and RDB files. Source: rdb.c of Redis 7.0.15.
-
 namespace kindred::rdb {
 
-/// The first byte of an RDB length. It selects the length's width or marks a specially encoded
-/// string.
-struct LengthHead {
-  enum class Form : uint8_t { kShort, kTwoBytes, kFourBytes, kEightBytes, kEncoded, kUnknown };
+// The length and string encodings of DUMP payloads and RDB files. Source: rdb.c of Redis 7.0.15.
 
-  explicit LengthHead(uint8_t byte);
+/// The first bytes of the lengths that do not fit into 14 bits.
+inline constexpr uint8_t kFourBytesMark = 0x80;
+inline constexpr uint8_t kEightBytesMark = 0x81;
 
-  Form form;
-  uint8_t low_bits;  // Length bits for kShort and kTwoBytes, or a StringEncoding for kEncoded.
-};
+/// Decodes a length from the bytes that `next_byte()` returns, or returns nullopt if it is invalid.
+std::optional<uint64_t> read_length(const auto& next_byte) {
+  const uint8_t head = next_byte();
+  if (head > kEightBytesMark) {
+    return std::nullopt;
+  }
+  uint64_t length = head < kFourBytesMark ? head & 0x3fU : 0;
+  for (int left = head == kEightBytesMark  ? 8
+                  : head == kFourBytesMark ? 4
+                                           : head >> 6;
+       left > 0; --left) {
+    length = length << 8 | next_byte();
+  }
+  return length;
+}
+
 enum class StringEncoding : uint8_t { kInteger8 = 0, kInteger16 = 1, kInteger32 = 2, kLzf = 3 };
+
+/// Returns the special encoding that the first byte of a string selects, or nullopt if that byte
+/// begins a length. The result need not be a named enumerator.
+constexpr std::optional<StringEncoding> string_encoding_of(uint8_t head) {
+  return head >= 0xc0 ? std::optional(static_cast<StringEncoding>(head & 0x3fU)) : std::nullopt;
+}
 
 /// The reason why a payload was rejected.
 enum class DecodeError : uint8_t { kNone, kMalformed, kTooLong, kTooManyElements, kUnknownType };
@@ -81,5 +98,9 @@ class FieldWriter {
  private:
   ByteWriter bytes_;
 };
+
+/// Computes the checksum of DUMP payloads and RDB files: reflected CRC-64 with the Jones
+/// polynomial. `crc` is the checksum of the preceding bytes, or 0 at the start. Thread-safe.
+[[nodiscard]] uint64_t crc64(uint64_t crc, std::string_view bytes);
 
 }  // namespace kindred::rdb

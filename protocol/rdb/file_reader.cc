@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <charconv>
+#include <optional>
 #include <utility>
 
-#include "protocol/rdb/crc64.h"
 #include "protocol/rdb/fields.h"
-#include "protocol/rdb/module_data.h"
 #include "protocol/rdb/payload.h"
+#include "protocol/rdb/value_type.h"
 #include "replication/types/stream/stream.h"
 
 namespace kindred::rdb {
@@ -98,9 +98,7 @@ bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
           "slot");
       return true;
     case Opcode::kSlotInfo:  // Skip the slot number, key count and expiring key count.
-      length();
-      length();
-      length();
+      skip_lengths(3);
       return true;
     case Opcode::kFunction:
       read_library();
@@ -118,8 +116,7 @@ bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
       read_note();
       return true;
     case Opcode::kSizes:
-      length();
-      length();
+      skip_lengths(2);
       return true;
     case Opcode::kExpiryMs:
       key->expire_at_ms = __builtin_bswap64(number(sizeof(uint64_t)));
@@ -264,41 +261,20 @@ void FileReader::skip_stream(ValueType type) {
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_strings(2);
   }
-  const int metadata_fields = type == ValueType::kStream1 ? 3 : 8;
-  for (int i = 0; i < metadata_fields; ++i) {
-    length();
-  }
+  skip_lengths(type == ValueType::kStream1 ? 3 : 8);  // The metadata.
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_group(type);
   }
   if (type >= ValueType::kStream4) {
-    skip_producers();
+    skip_producers(*this);
   }
-}
-
-void FileReader::skip_producers() {
-  length();
-  length();
-  for (uint64_t left = length(); left > 0 && ok(); --left) {
-    skip_string();
-    for (uint64_t ids = length(); ids > 0 && ok(); --ids) {
-      skip_string();
-      length();
-      length();
-    }
-  }
-  length();
-  length();
 }
 
 void FileReader::skip_group(ValueType type) {
   constexpr size_t kIdBytes = sizeof(types::StreamId);
   constexpr size_t kTimeBytes = sizeof(uint64_t);
   skip_string();
-  const int metadata_fields = type == ValueType::kStream1 ? 2 : 3;
-  for (int i = 0; i < metadata_fields; ++i) {
-    length();
-  }
+  skip_lengths(type == ValueType::kStream1 ? 2 : 3);  // The metadata.
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip(kIdBytes + kTimeBytes);
     length();
@@ -359,20 +335,11 @@ uint64_t FileReader::number(size_t bytes) {
 }
 
 uint64_t FileReader::length() {
-  const LengthHead head(byte());
-  switch (head.form) {
-    case LengthHead::Form::kShort:
-      return head.low_bits;
-    case LengthHead::Form::kTwoBytes:
-      return uint64_t{head.low_bits} << 8 | byte();
-    case LengthHead::Form::kFourBytes:
-      return number(sizeof(uint32_t));
-    case LengthHead::Form::kEightBytes:
-      return number(sizeof(uint64_t));
-    default:
-      fail("invalid length encoding");
-      return 0;
+  const std::optional<uint64_t> found = read_length([this] { return byte(); });
+  if (!found) {
+    fail("invalid length encoding");
   }
+  return found.value_or(0);
 }
 
 void FileReader::skip(uint64_t size) {
@@ -385,12 +352,12 @@ void FileReader::skip(uint64_t size) {
 
 void FileReader::skip_string() {
   const bool has_byte = at_ < end_ || refill();
-  const LengthHead head(has_byte ? static_cast<uint8_t>(buffer_[at_]) : 0);
-  if (head.form != LengthHead::Form::kEncoded) {
+  const auto encoding = string_encoding_of(has_byte ? static_cast<uint8_t>(buffer_[at_]) : 0);
+  if (!encoding) {
     return skip(length());
   }
   byte();
-  switch (static_cast<StringEncoding>(head.low_bits)) {
+  switch (*encoding) {
     case StringEncoding::kInteger8:
       return skip(sizeof(int8_t));
     case StringEncoding::kInteger16:
@@ -409,6 +376,12 @@ void FileReader::skip_string() {
 void FileReader::skip_strings(uint64_t count) {
   for (; count > 0 && ok(); --count) {
     skip_string();
+  }
+}
+
+void FileReader::skip_lengths(int count) {
+  for (; count > 0; --count) {
+    length();
   }
 }
 

@@ -47,6 +47,8 @@ class FileReader {
  private:
   template <typename Input>
   friend bool skip_module_fields(Input& input);
+  template <typename Input>
+  friend void skip_producers(Input& input);
 
   // After the first error, these methods return zero or an empty value.
   uint8_t byte();
@@ -55,6 +57,7 @@ class FileReader {
   void skip(uint64_t size);
   void skip_string();
   void skip_strings(uint64_t count);
+  void skip_lengths(int count);
   std::string string();
 
   void read_head();
@@ -70,7 +73,6 @@ class FileReader {
   void skip_listpacks();
   void skip_stream(ValueType type);
   void skip_group(ValueType type);
-  void skip_producers();
   void skip_module();
   void skip_module_data();
   void skip_array();

@@ -2,13 +2,25 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
-#include "protocol/rdb/contents.h"
 #include "protocol/rdb/fields.h"
+#include "replication/base/result.h"
+#include "replication/causal/state.h"
+#include "replication/types/items.h"
 
 namespace kindred::rdb {
+
+/// A decoded value, independent of its RDB encoding.
+struct Contents {
+  uint8_t type = kTypeString;
+  std::string_view string;  // A string that was stored verbatim. It points into the payload.
+  std::string unpacked;     // A string that was compressed or encoded as an integer.
+  types::ItemWriter items;  // A collection's items, in the format of types::contents_of().
+};
 
 /// Builds a DUMP payload: the value, the RDB version and a checksum. `contents` has the format of
 /// types::contents_of().
@@ -37,7 +49,21 @@ inline constexpr size_t kFooterBytes = sizeof(uint16_t) + sizeof(uint64_t);
 [[nodiscard]] DecodeError decode_payload(std::string_view payload, const ContentLimits& limits,
                                          Contents* contents);
 
+/// Decodes Kindred's own DUMP format, which encode_payload() uses for a type that Redis lacks:
+/// magic, version, type tag, value and checksum. Returns false if the input is invalid. `value`
+/// points into `dump`.
+[[nodiscard]] bool decode_native_dump(std::string_view dump, uint8_t* type,
+                                      std::string_view* value);
+
 /// Describes the unsupported value after decode_payload() has returned kUnknownType.
 [[nodiscard]] std::string describe_unsupported_value(std::string_view payload);
+
+/// Builds a FUNCTION DUMP payload that Redis 7.0 accepts: the library sources, the RDB version and
+/// a checksum.
+[[nodiscard]] std::string encode_functions(std::span<const std::string_view> libraries);
+
+/// Extracts the library sources from a FUNCTION RESTORE payload, up to `bytes_max` in total. An
+/// error has the text that Redis uses. Thread-safe.
+Result<std::vector<std::string>> decode_functions(std::string_view payload, uint64_t bytes_max);
 
 }  // namespace kindred::rdb

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace kindred::rdb {
 
@@ -47,14 +49,32 @@ enum class ValueType : uint16_t {
          type == ValueType::kStream3 || type == ValueType::kStream4 || type == ValueType::kStream5;
 }
 
+/// The flags of a stream entry in a listpack. Source: t_stream.c and rdb.c of Redis 7.0.15.
+namespace entry_flag {
+inline constexpr int64_t kDeleted = 1;
+/// The entry has the same field names as the first entry of its listpack.
+inline constexpr int64_t kSameFields = 2;
+}  // namespace entry_flag
+
 /// The quicklist node types. A plain node holds one large element, and a packed node holds a
 /// listpack.
 inline constexpr uint64_t kNodePlain = 1;
 inline constexpr uint64_t kNodePacked = 2;
 
+/// The opcode that precedes a function library. Source: rdb.h of Redis 7.0.15.
+inline constexpr uint8_t kFunction2 = 245;
+/// The opcode used by Redis 7.0 release candidates, which stored the name and engine separately
+/// from the code.
+inline constexpr uint8_t kFunctionPreview = 246;
+
+/// The start of a payload in Kindred's own format.
+inline constexpr std::string_view kDumpMagic = "KDmp";
+inline constexpr uint8_t kDumpVersion = 1;
+
 /// RDB format versions.
 inline constexpr uint16_t kVersionOfScoresAsDoubles = 8;  // Introduced in Redis 4.0.
 inline constexpr uint16_t kVersionOfStream2 = 10;         // Introduced in Redis 7.0.
+inline constexpr uint16_t kVersionOfFunctions = 10;       // Introduced in Redis 7.0.
 inline constexpr uint16_t kVersionOfFieldTtls = 12;       // Introduced in Redis 7.4.
 /// Valkey's RDB versions start here, to avoid colliding with those of Redis.
 inline constexpr uint16_t kValkeyVersionMin = 80;
@@ -69,5 +89,60 @@ inline constexpr uint8_t kVendorTypeMin = 22;
 
 /// Describes an unsupported value type for error messages.
 [[nodiscard]] std::string describe_unsupported_type(uint8_t type, uint16_t version);
+
+/// Returns whether `mark` introduces the data that modules have attached to a key (Redis 8.6). That
+/// data precedes the value's type. It has a count and, for each module, a class id and fields.
+[[nodiscard]] constexpr bool is_key_metadata(uint8_t mark, uint16_t version) {
+  return mark == 243 && version < kValkeyVersionMin;
+}
+/// The bit of a 32-bit class id that allows a server without the module to discard the metadata.
+inline constexpr uint32_t kMetadataIsOptional = 1;
+
+/// Skips a module's fields and their end marker, which is possible because Redis modules precede
+/// each field with its type. Returns false if a field has an unknown type.
+/// `input.length()` must return 0 once the input has failed.
+template <typename Input>
+[[nodiscard]] bool skip_module_fields(Input& input) {
+  enum class Field : uint64_t { kEnd, kSigned, kUnsigned, kFloat, kDouble, kString };
+  while (true) {
+    switch (static_cast<Field>(input.length())) {
+      case Field::kEnd:
+        return true;
+      case Field::kSigned:
+      case Field::kUnsigned:
+        input.length();
+        break;
+      case Field::kFloat:
+        input.skip(sizeof(float));
+        break;
+      case Field::kDouble:
+        input.skip(sizeof(double));
+        break;
+      case Field::kString:
+        input.skip_string();
+        break;
+      default:
+        return false;
+    }
+  }
+}
+
+/// Skips the deduplication state of idempotent XADD: two limits, each producer's ids with their
+/// entry ids, and two counters.
+template <typename Input>
+void skip_producers(Input& input) {
+  input.length();
+  input.length();
+  for (uint64_t left = input.length(); left > 0 && input.ok(); --left) {
+    input.skip_string();
+    for (uint64_t ids = input.length(); ids > 0 && input.ok(); --ids) {
+      input.skip_string();
+      input.length();
+      input.length();
+    }
+  }
+  input.length();
+  input.length();
+}
 
 }  // namespace kindred::rdb

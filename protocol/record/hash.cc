@@ -3,7 +3,6 @@
 #include <random>
 
 #include "protocol/record/hash_avx2.h"
-#include "protocol/record/hash_stream.h"
 #include "replication/base/bytes.h"
 
 #include <xxhash.h>

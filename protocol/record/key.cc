@@ -177,18 +177,6 @@ StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitio
   return range_of(0, partition, partitions);
 }
 
-StoredKeyRange all_round_marks_range() {
-  return kind_range(StoredKind::kRoundMark);
-}
-
-StoredKeyRange all_log_records_range() {
-  return kind_range(StoredKind::kLogRecord);
-}
-
-StoredKeyRange all_hints_range() {
-  return kind_range(StoredKind::kHint);
-}
-
 StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions) {
   StoredKeyRange bounds = range_of(range.hint_for, range.partition, partitions);
   std::string from;

@@ -16,11 +16,11 @@ namespace kindred::record {
 /// The first byte of an engine key, which identifies the kind of record.
 enum class StoredKind : uint8_t {
   kRecord = 1,
-  kHint = 2,
-  kRoundMark = 3,
-  kSave = 4,
-  kLogRecord = 7,
-  kPage = 8,  // See page_record.h.
+  kHint = 2,       // A write that is held for an unreachable node.
+  kRoundMark = 3,  // A partition's progress in tombstone cleanup. See KeyRef::round_mark().
+  kSave = 4,       // See saved_replica.h.
+  kLogRecord = 7,  // See KeyRef::log_record().
+  kPage = 8,       // See page_record.h.
   kPageOwner = 9,
 };
 
@@ -54,16 +54,6 @@ struct StoredKeyRange {
 /// range can include keys of other partitions, because a keyspace with its own replica count has
 /// separate partitions for the same slots.
 [[nodiscard]] StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitions);
-
-/// Returns the range of engine keys that record each partition's progress in tombstone cleanup (see
-/// KeyRef::round_mark()).
-[[nodiscard]] StoredKeyRange all_round_marks_range();
-
-/// Returns the key range of all partitions' replicated logs (KeyRef::log_record()).
-[[nodiscard]] StoredKeyRange all_log_records_range();
-
-/// Returns the range of engine keys of all hints, which are writes held for unreachable nodes.
-[[nodiscard]] StoredKeyRange all_hints_range();
 
 /// Returns the range of all engine keys of one kind.
 [[nodiscard]] StoredKeyRange kind_range(StoredKind kind);

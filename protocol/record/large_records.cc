@@ -1,15 +1,47 @@
 #include "protocol/record/large_records.h"
 
 #include <algorithm>
+#include <functional>
+#include <map>
+#include <mutex>
 #include <string>
 
-#include "protocol/record/block_tracing.h"
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
+#include "replication/causal/value.h"
 
 namespace kindred::record {
 
 namespace {
+
+/// Indexes all allocated large blocks by address. There are few, so a locked map is sufficient.
+class LiveBlocks final : public BlockIndex {
+ public:
+  LiveBlocks() { set_block_index(this); }
+
+  void add(ByteBlock& block) override {
+    const std::lock_guard lock(mutex_);
+    by_begin_.emplace(block.data(), &block);
+  }
+  void remove(ByteBlock& block) override {
+    const std::lock_guard lock(mutex_);
+    by_begin_.erase(block.data());
+  }
+  ByteBlock* holding(std::string_view bytes) override {
+    const std::lock_guard lock(mutex_);
+    auto found = by_begin_.upper_bound(bytes.data());
+    if (found == by_begin_.begin()) {
+      return nullptr;
+    }
+    --found;
+    const char* const end = found->first + found->second->size();
+    return std::less_equal()(bytes.data() + bytes.size(), end) ? found->second : nullptr;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::map<const char*, ByteBlock*> by_begin_;
+};
 
 /// Enables tracking of large buffers at program startup. LargeRecords needs it to find the buffer
 /// that contains a given record.
@@ -37,6 +69,11 @@ bool is_record_of(const CheckedRecord& checked, const State& state) {
 }
 
 }  // namespace
+
+void trace_large_blocks() {
+  // The index is never destroyed, because threads may release blocks during process exit.
+  [[maybe_unused]] static auto* const kBlocks = new LiveBlocks();
+}
 
 std::string_view LargeRecords::find(const KeyRef& key, const State& state) const {
   for (const CheckedRecord& checked : checked_) {

@@ -9,6 +9,11 @@
 
 namespace kindred::record {
 
+/// Installs the process-wide BlockIndex, which maps a view back to the large ByteBlock that owns
+/// it. Call this before other threads use blocks; later calls do nothing. Programs that link
+/// LargeRecords call it automatically at startup.
+void trace_large_blocks();
+
 /// A large record whose checksum has already been computed or verified.
 struct CheckedRecord {
   uint64_t key_hash = 0;

@@ -3,7 +3,6 @@
 #include <thread>
 
 #include "protocol/record/hash.h"
-#include "protocol/record/hash_stream.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/base/bytes.h"
 

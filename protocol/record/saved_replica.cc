@@ -60,10 +60,6 @@ std::string saved_replica_key(uint16_t partition) {
   return {kSaveKind, static_cast<char>(partition >> 8), static_cast<char>(partition)};
 }
 
-StoredKeyRange all_saved_range() {
-  return {std::string(1, kSaveKind), std::string(1, kSaveKind + 1)};
-}
-
 void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out) {
   set_with_checksum(out, codec::encode(kMarkerVersion, mark));
 }

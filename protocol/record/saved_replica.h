@@ -21,11 +21,10 @@ struct ShutdownMarker {
   friend bool operator==(const ShutdownMarker&, const ShutdownMarker&) = default;
 };
 
-/// These functions return the engine key of the shutdown marker, the key of one partition's saved
-/// Merkle tree and key counts, and the range that contains all of these keys.
+/// These functions return the engine key of the shutdown marker, and that of one partition's saved
+/// Merkle tree and key counts.
 [[nodiscard]] std::string shutdown_marker_key();
 [[nodiscard]] std::string saved_replica_key(uint16_t partition);
-[[nodiscard]] StoredKeyRange all_saved_range();
 
 /// The encoders overwrite `out`. See docs/design/formats.md for the format.
 void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out);

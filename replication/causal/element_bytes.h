@@ -1,55 +1,60 @@
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
-#include <cstring>
 #include <string_view>
-#include <utility>
 
-#include "replication/causal/dot.h"
+#include "replication/causal/state.h"
+
+// The only code that knows how named elements and TTL records are stored (docs/design/formats.md).
+// It is in this module because a merge may have to convert an element, and because whether a hash
+// field has expired depends on the other siblings with its name. Decoding tolerates any bytes.
 
 namespace kindred {
 
-// The stored form of named elements. It is defined here because whether a hash field has expired
-// depends on the other siblings with its name. The functions tolerate any bytes.
-
-/// An element with a value is stored as the name's length (one byte), the name and the value. This
-/// length byte means that the real length follows in four bytes.
-inline constexpr uint8_t kLongName = 0xff;
-/// A stored element that starts with these bytes continues with its position (eight bytes) and its
-/// normal encoding. They cannot start a hash field, because they would announce a name of 4 GB. A
-/// set member that starts with them is always stored with a position, which may be 0.
-inline constexpr std::string_view kPositionPrefix = "\xffKpo\xf3\x9d\xc1\x86";
-inline constexpr size_t kPositionHeaderBytes = kPositionPrefix.size() + sizeof(Stamp);
-
-/// Removes the position from the front of `bytes` and returns it, or returns 0 if there is none.
-inline Stamp take_element_position(std::string_view* bytes) {
+/// A hash field and its value, a sorted set member and its score, or a set or list element with an
+/// empty value. The views point into the Sibling object that stores the element.
+struct NamedElement {
+  std::string_view name;
+  std::string_view value;
+  /// The timestamp of the write that first added a hash field or set member, which orders small
+  /// collections. It is stored only with an element that has been overwritten. For other elements
+  /// it is 0, until types::newest_elements() takes it from the dot.
   Stamp position = 0;
-  if (bytes->size() >= kPositionHeaderBytes && bytes->starts_with(kPositionPrefix)) {
-    std::memcpy(&position, bytes->data() + kPositionPrefix.size(), sizeof position);
-    bytes->remove_prefix(kPositionHeaderBytes);
-  }
-  return position;
+  const Sibling* stored = nullptr;  // Set by decode_element().
+};
+
+/// The fields that the elements of a type have.
+enum class ElementLayout : uint8_t {
+  kOpaque,        // The stored bytes are the name.
+  kName,          // A name and an optional position.
+  kNameAndValue,  // A name, a value and an optional position.
+  kScoreAndName,  // A value of eight bytes and a name.
+};
+
+/// The bytes that a stored position adds to an element.
+inline constexpr size_t kPositionFieldBytes = 16;
+
+/// A TTL record yields its field's name and an empty value.
+[[nodiscard]] NamedElement decode_element(ElementLayout layout, const Sibling& stored);
+[[nodiscard]] Value encode_element(ElementLayout layout, const NamedElement& element);
+
+/// Returns a hash field's name from one of its versions or TTL records.
+[[nodiscard]] inline std::string_view field_name_of(const Sibling& sibling) {
+  return decode_element(ElementLayout::kNameAndValue, sibling).name;
 }
 
-/// Splits an element without a position into its name and its value.
-inline std::pair<std::string_view, std::string_view> split_name_and_value(std::string_view bytes) {
-  if (bytes.empty()) {
-    return {};
-  }
-  size_t length = static_cast<uint8_t>(bytes.front());
-  bytes.remove_prefix(1);
-  if (length == kLongName) {
-    uint32_t long_length = 0;
-    if (bytes.size() < sizeof long_length) {
-      return {};
-    }
-    std::memcpy(&long_length, bytes.data(), sizeof long_length);
-    bytes.remove_prefix(sizeof long_length);
-    length = long_length;
-  }
-  length = std::min(length, bytes.size());
-  return {bytes.substr(0, length), bytes.substr(length)};
-}
+/// The contents of a TTL record (see field_ttl.h). A stored timestamp of 0 stands for that of the
+/// record's own dot.
+struct FieldTtl {
+  uint64_t expire_at_ms = 0;  // Unix milliseconds on the cluster clock, or 0 after HPERSIST.
+  Stamp set_at = 0;           // When a client set this TTL. The latest of a field's records wins.
+  Stamp applies_through = 0;  // A version of the field that is newer than this has no TTL.
+};
+
+[[nodiscard]] bool is_ttl_record(const Sibling& sibling);
+/// Requires is_ttl_record().
+[[nodiscard]] FieldTtl decode_ttl_record(const Sibling& record);
+/// The caller assigns the record's dot later, which must be higher than the field's.
+[[nodiscard]] Sibling new_ttl_record(std::string_view name, const FieldTtl& ttl);
 
 }  // namespace kindred

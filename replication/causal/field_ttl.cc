@@ -1,30 +1,9 @@
 #include "replication/causal/field_ttl.h"
 
 #include <algorithm>
-#include <cstring>
 #include <limits>
-#include <string>
-
-#include "replication/causal/element_bytes.h"
 
 namespace kindred {
-
-static_assert(sizeof(FieldTtl) == 24, "A FieldTtl is stored as it is.");
-
-Sibling new_ttl_record(std::string_view name, const FieldTtl& ttl) {
-  std::string bytes(kTtlRecordPrefix);
-  bytes.append(reinterpret_cast<const char*>(&ttl), sizeof ttl).append(name);
-  return {.dot = {}, .value = Value::copied(bytes), .type = kTypeHash, .is_register = true};
-}
-
-std::string_view field_name_of(const Sibling& sibling) {
-  std::string_view bytes = sibling.value.bytes();
-  if (is_ttl_record(sibling)) {
-    return bytes.substr(kTtlRecordHeaderBytes);
-  }
-  take_element_position(&bytes);
-  return split_name_and_value(bytes).first;
-}
 
 void ResolvedField::add(const Sibling& sibling) {
   // What the current command is adding has no dot yet, and is newer than everything else.
@@ -34,8 +13,7 @@ void ResolvedField::add(const Sibling& sibling) {
     newest_version_ = std::max(newest_version_, written);
     return;
   }
-  FieldTtl stored;
-  std::memcpy(&stored, sibling.value.bytes().data() + kTtlRecordPrefix.size(), sizeof stored);
+  const FieldTtl stored = decode_ttl_record(sibling);
   const Stamp set_at = stored.set_at != 0 ? stored.set_at : written;
   const Stamp through = stored.applies_through != 0 ? stored.applies_through : written;
   ttl_.applies_through = std::max(ttl_.applies_through, through);

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/causal/element_bytes.h"
 #include "replication/causal/state.h"
 
 namespace kindred {
@@ -14,30 +15,9 @@ namespace kindred {
 // clients never see. See docs/design/types.md.
 
 /// The expiry time of a *retired* field: one whose expiry has been announced, but which is kept in
-/// case an unreachable replica has extended its TTL. All real expiry times are later.
+/// case an unreachable replica has extended its TTL. It has passed on every clock. A
+/// client cannot set it, because a time in the past deletes the field instead of being stored.
 inline constexpr uint64_t kRetiredFieldMs = 2;
-
-/// The contents of a TTL record. A stored timestamp of 0 stands for that of the record's own dot.
-struct FieldTtl {
-  uint64_t expire_at_ms = 0;  // Unix milliseconds on the cluster clock, or 0 after HPERSIST.
-  Stamp set_at = 0;           // When a client set this TTL. The latest of a field's records wins.
-  Stamp applies_through = 0;  // A version of the field that is newer than this has no TTL.
-};
-
-/// A record consists of these bytes, the FieldTtl and the field's name. No field starts with them,
-/// because they would announce a name of 4 GB.
-inline constexpr std::string_view kTtlRecordPrefix = "\xffKtt\xf4";
-inline constexpr size_t kTtlRecordHeaderBytes = kTtlRecordPrefix.size() + sizeof(FieldTtl);
-
-inline bool is_ttl_record(const Sibling& sibling) {
-  return sibling.type == kTypeHash && sibling.value.size() >= kTtlRecordHeaderBytes &&
-         sibling.value.bytes().starts_with(kTtlRecordPrefix);
-}
-
-/// Encodes a record. The caller assigns its dot later, which must be higher than the field's.
-[[nodiscard]] Sibling new_ttl_record(std::string_view name, const FieldTtl& ttl);
-/// Returns the field's name from one of its versions or TTL records.
-[[nodiscard]] std::string_view field_name_of(const Sibling& sibling);
 
 /// Determines the TTL of one field from its versions and TTL records, in any order.
 class ResolvedField {

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <cstdlib>
 #include <cstring>
+#include <string>
 #include <utility>
 
 #include "replication/causal/element_bytes.h"
@@ -60,22 +61,19 @@ bool is_untyped_field(const Sibling& sibling) {
 /// such elements.
 void give_type(Sibling& field, uint8_t type) {
   field.is_register = true;
-  std::string_view bytes = field.value.bytes();
-  take_element_position(&bytes);
-  const auto [name, value] = split_name_and_value(bytes);
-  std::string element;
+  const NamedElement given = decode_element(ElementLayout::kNameAndValue, field);
   if (type == kTypeSortedSet) {
     // A value that is not a number counts as 0, because the write can no longer be refused.
-    const double parsed = std::strtod(std::string(value).c_str(), nullptr);
+    const double parsed = std::strtod(std::string(given.value).c_str(), nullptr);
     const double score = std::isnan(parsed) || parsed == 0 ? 0.0 : parsed;
-    element.assign(reinterpret_cast<const char*>(&score), sizeof score);
-  } else if (type != kTypeSet) {
-    return;
-  } else if (name.starts_with(kPositionPrefix)) {
-    element.assign(kPositionPrefix).append(sizeof(Stamp), '\0');
+    field.value =
+        encode_element(ElementLayout::kScoreAndName,
+                       {given.name, {reinterpret_cast<const char*>(&score), sizeof score}});
+    field.type = type;
+  } else if (type == kTypeSet) {
+    field.value = encode_element(ElementLayout::kName, {given.name, {}});
+    field.type = type;
   }
-  field.type = type;
-  field.value = Value::taken(std::move(element.append(name)));
 }
 
 bool includes_ttl_changes(const State& held, const State& incoming) {
@@ -125,10 +123,10 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     const uint64_t set_ms =
         sibling.ttl_set_at() == 0 ? sibling.expire_at_ms : stamp_unix_ms(sibling.ttl_set_at());
     markers_.erase(std::remove_if(markers_.begin(), markers_.end(),
-                                  [&](const Marker& older) { return set_ms < older.at_ms; }),
+                                  [&](uint64_t older_ms) { return set_ms < older_ms; }),
                    markers_.end());
     if (sibling.expire_at_ms != 0) {
-      markers_.push_back({sibling.expire_at_ms});
+      markers_.push_back(sibling.expire_at_ms);
     }
   }
   if (has_field_ttls_) {
@@ -181,13 +179,13 @@ void strip_values(State& state) {
 }
 
 uint64_t ExpiryTimes::next_expiry_ms(uint64_t now_ms) const {
-  return markers_.empty() || markers_.back().at_ms <= now_ms ? 0 : markers_.back().at_ms;
+  return markers_.empty() || markers_.back() <= now_ms ? 0 : markers_.back();
 }
 
 uint64_t ExpiryTimes::last_passed_expiry_ms(uint64_t now_ms) const {
   uint64_t last_ms = 0;
-  for (const Marker& end : markers_) {
-    last_ms = end.at_ms <= now_ms ? std::max(last_ms, end.at_ms) : last_ms;
+  for (const uint64_t end_ms : markers_) {
+    last_ms = end_ms <= now_ms ? std::max(last_ms, end_ms) : last_ms;
   }
   return last_ms;
 }
@@ -198,14 +196,14 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
   }
   if (sibling.type == kTypeChunk) {
     // A string expires as a whole, even if a chunk was written after the expiry time.
-    return !has_chunk_header_ ? kLongAgoMs : markers_.empty() ? 0 : markers_.front().at_ms;
+    return !has_chunk_header_ ? kLongAgoMs : markers_.empty() ? 0 : markers_.front();
   }
   if (sibling.dot.is_zero()) {
     return 0;  // The current command is adding this element, so it cannot have expired.
   }
-  for (const Marker& end : markers_) {
-    if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms) {
-      return end.at_ms;
+  for (const uint64_t end_ms : markers_) {
+    if (stamp_unix_ms(sibling.dot.stamp) < end_ms) {
+      return end_ms;
     }
   }
   return 0;

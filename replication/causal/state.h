@@ -180,20 +180,16 @@ class ExpiryTimes {
   uint64_t last_passed_expiry_ms(uint64_t now_ms) const;
   /// Returns true if the marker has an expiry time that no other marker has cancelled.
   bool is_in_effect(const Sibling& marker) const {
-    return std::ranges::count(markers_, marker.expire_at_ms, &Marker::at_ms) != 0;
+    return std::ranges::count(markers_, marker.expire_at_ms) != 0;
   }
 
  private:
-  struct Marker {
-    uint64_t at_ms = 0;
-  };
-
   void find_expiry_markers(const State& state);
   void find_field_expiries(const State& state);
   uint64_t element_expiry_time_ms(const Sibling& sibling) const;
 
   /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
-  boost::container::small_vector<Marker, 1> markers_;
+  boost::container::small_vector<uint64_t, 1> markers_;
   /// The expiry times that follow from TTL records, sorted by dot.
   std::vector<std::pair<Dot, uint64_t>> field_expiries_;
   uint64_t next_field_expiry_ms_ = 0;

@@ -2,8 +2,6 @@
 
 #include <memory>
 
-#include "replication/causal/block_index.h"
-
 namespace kindred {
 
 namespace {

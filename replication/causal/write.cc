@@ -134,10 +134,6 @@ Stamp stamps_of(const ElementsWrite& write) {
   return static_cast<Stamp>(fresh) + (write.replaces ? 1 : 0);
 }
 
-Stamp lowest_stamp(const ElementsWrite& write) {
-  return write.last_expiry_ms == 0 ? 0 : stamp_at_ms(write.last_expiry_ms) + stamps_of(write);
-}
-
 void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
   const uint64_t at_ms = stamp_unix_ms(stamp);
   for (Sibling& sibling : write.left) {

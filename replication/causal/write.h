@@ -66,16 +66,11 @@ struct ElementsWrite {
   uint64_t last_expiry_ms = 0;
   /// True if a quorum confirmed the expiry, so that all replicas may drop the expired elements.
   bool is_expiry_confirmed = false;
-  /// True if the command read only a subset of the collection but also removes all other elements.
-  bool drops_unread = false;
 };
 
 /// Returns how many consecutive timestamps the write needs: one for each new element, and one more
 /// if it replaces the key.
 [[nodiscard]] Stamp stamps_of(const ElementsWrite& write);
-/// Returns the lowest timestamp that the write may use, so that its new elements are newer than the
-/// key's last expiry. Returns 0 if the key has never expired.
-[[nodiscard]] Stamp lowest_stamp(const ElementsWrite& write);
 /// Postpones the collection's expiry to just after the write's timestamp `stamp`, if it would come
 /// earlier. An expiry removes only elements written before it, so elements timestamped by a fast
 /// clock would otherwise never expire. This may increase stamps_of() by one.

@@ -211,7 +211,7 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
   }
   if (operation.kind == OpKind::kWaitForReplicas) {
     op.quorum.write.needed =
-        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted(), 0,
+        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted, 0,
                                                  core_.topology.cluster().ring.list_length()) +
                              1);
     return writes_.begin(op, operation, now);

@@ -194,7 +194,7 @@ Stamp LeaderRequests::fence_for(const CoordinatedOp& op, NodeId coordinator, Now
 void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
   ++core_.metrics.restamped_writes;
   op.stage = CoordinatedOp::Stage::kAtLeader;
-  op.operation.integer = static_cast<int64_t>(highest);
+  op.operation.stamp_above = highest;
   atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
   submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;

@@ -312,7 +312,7 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
     op.operation.forwarded_ms = now.cluster_ms;
   } else if (op.kind == OpKind::kSet) {
     op.fence = as_fallback ? 0 : leader_.fence_for(op, to, now);
-    op.operation.integer = static_cast<int64_t>(op.fence);
+    op.operation.fence = op.fence;
   }
   op.tried.push_back(to);
   if (op.kind == OpKind::kWaitForReplicas) {
@@ -462,7 +462,7 @@ void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now
     return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
   }
   op.needs_leader = true;
-  op.operation.integer = 0;
+  op.operation.fence = 0;
   op.tried.clear();
   route_again(op, now);
 }

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <functional>
 
-#include "replication/causal/actor.h"
 #include "replication/causal/clock.h"
+#include "replication/causal/dot.h"
 #include "replication/ports/messages.h"
 
 namespace kindred::core {

@@ -32,7 +32,7 @@ void Evictions::start(Candidate victim, Now now) {
   eviction.kind = OpKind::kModify;
   eviction.modification = Modification::kEvict;
   eviction.flags = victim.is_string ? op_flag::kMergeable : OpFlags{0};
-  eviction.integer = static_cast<int64_t>(victim.digest);
+  eviction.expected_digest = victim.digest;
   running_[token].victim = std::move(victim);
   submit(token, std::move(eviction), now);
 }

@@ -86,7 +86,7 @@ constexpr bool is_write(OpKind kind) {
          kind == OpKind::kModify;
 }
 
-/// The kinds of atomic command. types/string_change.h encodes and decodes the arguments of the
+/// The kinds of atomic command. types/string/string_change.h encodes the arguments of the
 /// string commands.
 enum class Modification : uint8_t {
   kNone = 0,
@@ -110,7 +110,7 @@ enum class Modification : uint8_t {
   kMigrate,
   /// Stores a large string in chunks, without changing what clients see. It has no arguments.
   kSplitString,
-  /// Deletes a key to free memory, provided that its digest still equals the operation's `integer`.
+  /// Deletes a key to free memory, provided that it still has the operation's `expected_digest`.
   /// With op_flag::kMergeable it needs no leader.
   kEvict,
   /// Removes some of the hash fields that expired by the operation's `expire_at_ms`. Nodes send it
@@ -138,7 +138,7 @@ inline constexpr OpFlags kWantState = 1U << 8;
 // uses this.
 inline constexpr OpFlags kWantResolved = 1U << 9;
 // Lets a read of a large collection return only a hash of the key's version, in Outcome::integer
-// with Outcome::is_answered set. WATCH uses it together with kWantState and kWithoutValues.
+// with Outcome::is_abridged set. WATCH uses it together with kWantState and kWithoutValues.
 inline constexpr OpFlags kWantFingerprint = 1U << 10;
 // Makes a read run the types::Command in Operation::value, and return its
 // reply instead of the key's values.
@@ -211,10 +211,13 @@ struct Operation {
   Value value;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
   uint64_t expire_at_ms = 0;
-  /// An argument whose meaning depends on the operation. Prefer the accessors below and in
-  /// types/string_change.h.
-  int64_t integer = 0;
-  uint64_t forwarded_ms = 0;  // The cluster time at which a read was forwarded, or 0.
+  int64_t operand = 0;  // The client's number: the increment of INCRBY or the offset of SETRANGE.
+  int64_t replicas_wanted = 0;  // How many other replicas a WAIT waits for.
+  /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
+  Stamp fence = 0;
+  Stamp stamp_above = 0;  // A SET that the leader repeats must get a higher timestamp than this.
+  Digest expected_digest = 0;  // An eviction applies only if the key still has this digest.
+  uint64_t forwarded_ms = 0;   // The cluster time at which a read was forwarded, or 0.
   /// If this is a blocked client's retry, when the client first blocked (Await::since), which
   /// determines its place in the queue. Otherwise 0.
   uint64_t blocked_since = 0;
@@ -230,10 +233,6 @@ struct Operation {
     return has_flag(op_flag::kVersioned) || kind == OpKind::kRemove ||
            (kind == OpKind::kPut && modification != Modification::kMigrate);
   }
-
-  /// Returns how many other replicas a WAIT operation waits for.
-  int64_t replicas_wanted() const { return integer; }
-  void set_replicas_wanted(int64_t replicas) { integer = replicas; }
 };
 
 /// The numbers are stored in the partitions' logs and must not change. The number 6 is unused.
@@ -310,14 +309,18 @@ struct Outcome {
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `value` holds the reply to a read with kWantAnswer.
   bool is_answered = false;
+  /// True if a read with kWantState has left out elements of a large collection or string.
+  bool is_abridged = false;
+  /// True if a pop did not run, because one of its types::Command::priority_keys has elements.
+  bool is_skipped = false;
   /// True if a DPUT or DDEL has its quorum, but its group's leader may not have it yet.
   bool needs_confirmation = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   /// With kWantEffects, the keyspace events that a types::Command has reported, one bit for each.
   uint64_t events = 0;
-  /// The numeric result of a command such as DEL, INCR, APPEND or WAIT. After a types::Command, it
-  /// is the memory in bytes that the write takes besides its arguments.
-  int64_t integer = 0;
+  int64_t integer = 0;  // The numeric result of a request such as DEL, INCR, APPEND or WAIT.
+  /// The memory that the write of a types::Command takes besides its arguments.
+  uint64_t memory_bytes = 0;
   Dot dot;  // The id of the version that was written, or zero if nothing was written.
   /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
   Value value;

@@ -103,7 +103,9 @@ void fields(auto& io, Of<Operation> auto& operation) {
   io.choice(operation.kind, OpKind::kWaitForReplicas);
   io.choice(operation.modification, Modification::kRemoveExpiredFields);
   io(operation.tag, quorum.r, quorum.w, quorum.dw, quorum.pr, quorum.pw);
-  io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms, operation.integer);
+  io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms, operation.operand);
+  io.varint(operation.replicas_wanted, operation.fence, operation.stamp_above,
+            operation.expected_digest);
   io.varint(operation.forwarded_ms, operation.blocked_since);
   io(operation.context, operation.key);
   value_field(io, operation.value, &Value::borrowed);
@@ -114,9 +116,9 @@ void fields(auto& io, Of<Outcome> auto& outcome) {
   io.choice(outcome.code, OutcomeCode::kDamaged);
   io.choice(outcome.unmet, QuorumPart::kDurable);
   io.flags(outcome.strict, outcome.has_value, outcome.applied, outcome.is_answered,
-           outcome.needs_confirmation);
+           outcome.needs_confirmation, outcome.is_abridged, outcome.is_skipped);
   io(outcome.needed, outcome.seen, outcome.effects, outcome.dot, outcome.context, outcome.state);
-  io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms);
+  io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms, outcome.memory_bytes);
   io.list(outcome.replicas, kReplicaReportsMax, [&io](auto& report) {
     io(report.node, report.state);
     io.flags(report.up, report.answered, report.is_bootstrapped);

@@ -1,6 +1,16 @@
 #include "replication/types/command.h"
 
-#include "replication/types/packing.h"
+#include "replication/ports/operation_fields.h"
+
+namespace kindred::codec {
+
+/// The arguments come first, so that argument_count() can read their number.
+void fields(auto& io, Of<types::Command> auto& command) {
+  io(command.args, command.name, command.resp_version, command.popped_type, command.seed);
+  io(command.memory_bytes_max, command.priority_keys);
+}
+
+}  // namespace kindred::codec
 
 namespace kindred::types {
 
@@ -12,41 +22,18 @@ void encode_command(const Command& command, std::string* bytes) {
   }
   bytes->clear();
   bytes->reserve(size);
-  put(bytes, static_cast<uint32_t>(command.args.size()), command.resp_version, command.popped_type,
-      command.seed, command.memory_bytes_max);
-  put_bytes(bytes, command.name);
-  for (const std::string_view argument : command.args) {
-    put_bytes(bytes, argument);
-  }
-  for (const KeyRef& key : command.priority_keys) {
-    put(bytes, key.hash, key.slot);
-    put_bytes(bytes, key.key);
-  }
+  codec::Writer{ByteWriter(bytes)}(command);
 }
 
 bool decode_command(std::string_view bytes, Command* command) {
-  PackedDecoder decoder(bytes);
-  const auto count = decoder.fixed<uint32_t>();
-  decoder.read(&command->resp_version, &command->popped_type, &command->seed,
-               &command->memory_bytes_max);
-  command->name = decoder.take_bytes();
-  command->args.clear();
-  for (uint32_t i = 0; i < count && decoder.ok(); ++i) {
-    command->args.push_back(decoder.take_bytes());
-  }
-  command->priority_keys.clear();
-  while (decoder.ok() && !decoder.at_end()) {
-    KeyRef& key = command->priority_keys.emplace_back();
-    decoder.read(&key.hash, &key.slot);
-    key.key = decoder.take_bytes();
-    decoder.expect(key.slot < kSlotCount);
-  }
-  return decoder.ok();
+  codec::Reader io{ByteReader(bytes)};
+  io(*command);
+  return io.stream.complete();
 }
 
 size_t argument_count(const Operation& operation) {
   return operation.modification == Modification::kCommand
-             ? PackedDecoder(operation.value.bytes()).fixed<uint32_t>()
+             ? ByteReader(operation.value.bytes()).number<uint32_t>()
              : 0;
 }
 

@@ -24,7 +24,7 @@ struct Command {
   uint64_t memory_bytes_max = uint64_t{64} << 20;
   /// For a pop from the first non-empty of several keys, the stored keys that precede this one. If
   /// one in the same log group has the type `popped_type`, the leader does not run the command, and
-  /// sets Outcome::is_answered.
+  /// sets Outcome::is_skipped.
   std::vector<KeyRef> priority_keys = {};
   uint8_t popped_type = kTypeString;
 };

@@ -5,21 +5,21 @@
 
 #include "replication/base/assert.h"
 #include "replication/base/bytes.h"
-#include "replication/types/type_table.h"
 
 namespace kindred::types {
 
 namespace {
 
-class UnknownType final : public DataType {
+/// A type whose value is not divided into elements.
+class OpaqueType final : public DataType {
  public:
-  constexpr UnknownType() : DataType({.name = "unknown"}) {}
+  explicit OpaqueType(std::string_view name) : DataType({.name = name, .is_collection = false}) {}
 };
 
 using TypesByTag = std::array<const DataType*, 256>;
 
 TypesByTag index_types_by_tag() {
-  static const UnknownType unknown;
+  static const OpaqueType unknown("unknown");
   TypesByTag types;
   types.fill(&unknown);
   for (const auto instance : kDataTypes) {
@@ -32,6 +32,12 @@ TypesByTag index_types_by_tag() {
 }
 
 }  // namespace
+
+/// A string has no elements. mutate() executes its writes, and string_read.h has its reads.
+const DataType& string_type() {
+  static const OpaqueType type("string");
+  return type;
+}
 
 const DataType& data_type(uint8_t tag) {
   static const TypesByTag types = index_types_by_tag();
@@ -61,17 +67,36 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
 }
 
 std::vector<Element> DataType::ordered_elements(const State& state, uint64_t now_ms) const {
-  std::vector<Element> all = elements(state, now_ms);
+  std::vector<Element> all;
+  if (traits_.order) {
+    for (const Sibling* element : sorted(state, now_ms)) {
+      all.push_back(decode(*element));
+    }
+    return all;
+  }
+  all = elements(state, now_ms);
   if (!std::ranges::is_sorted(all, {}, &Element::position)) {
     std::ranges::stable_sort(all, {}, &Element::position);
   }
   return all;
 }
 
+bool DataType::can_restore(std::span<const std::string_view> items) const {
+  return layout_ != ElementLayout::kOpaque && !items.empty() &&
+         items.size() % traits_.items_per_element() == 0;
+}
+
 std::string DataType::name_key(std::string_view name) const {
   std::string key;
   ByteWriter(&key).sortable(scan_hash(name));
   return key;
+}
+
+bool fits_listpack(const std::vector<Element>& elements, size_t count_max) {
+  return elements.size() <= count_max && std::ranges::all_of(elements, [](const Element& element) {
+           return element.name.size() <= kListpackItemBytesMax &&
+                  element.value.size() <= kListpackItemBytesMax;
+         });
 }
 
 }  // namespace kindred::types

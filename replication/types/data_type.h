@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <span>
@@ -8,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "replication/base/function_ref.h"
 #include "replication/causal/state.h"
 #include "replication/keyspace/event_class.h"
 #include "replication/ports/operation.h"
@@ -17,16 +17,29 @@
 
 namespace kindred::types {
 
-class Collection;
-
 /// The maximum number of elements in a collection. It is limited because an entire collection must
 /// sometimes be sent to another node.
 inline constexpr size_t kElementsMax = size_t{1} << 24;
+
+/// Redis stores collections up to this size compactly and returns them in a single scan page.
+inline constexpr size_t kPackedElementsMax = 128;
+/// By default, Redis never uses a compact encoding for a hash or set with more elements than this.
+inline constexpr size_t kCompactElementsMax = 512;
+/// By default, Redis stores a list as one listpack up to this size.
+inline constexpr size_t kListpackBytesMax = 8192;
+
+/// The Redis default of hash-max-listpack-value and the like.
+inline constexpr size_t kListpackItemBytesMax = 64;
+
+/// Returns whether Redis would store the elements as a listpack, given its limit on their number.
+[[nodiscard]] bool fits_listpack(const std::vector<Element>& elements, size_t count_max);
 
 /// The fixed properties of a data type.
 struct TypeTraits {
   uint8_t tag = kTypeString;  // The value of Sibling::type.
   std::string_view name;      // The name that TYPE returns and SCAN's TYPE option accepts.
+  /// Whether a key may have many elements, and so may be paged as a Collection.
+  bool is_collection = true;
   /// Whether a name identifies each element. This is false for lists, which may have duplicates.
   bool has_names = true;
   /// Whether each element has a value besides its name, as a hash field does.
@@ -42,9 +55,18 @@ struct TypeTraits {
   std::string_view encoding = "hashtable";
   /// Up to this size, an element that is overwritten keeps its place in the order of insertion.
   size_t ordered_elements_max = 0;
+  /// The index that has the elements in the order that clients see, if there is one. A type that
+  /// sets this implements DataType::sorted().
+  std::optional<Index> order = std::nullopt;
 
   /// Returns how many items an element takes in a request or reply.
   size_t items_per_element() const { return has_values ? 2 : 1; }
+  constexpr ElementLayout layout() const {
+    return !is_collection || appears_as_string ? ElementLayout::kOpaque
+           : has_scores                        ? ElementLayout::kScoreAndName
+           : has_values                        ? ElementLayout::kNameAndValue
+                                               : ElementLayout::kName;
+  }
 };
 
 /// Whether a request may run while the key's partition has no leader, for example on the minority
@@ -57,36 +79,32 @@ enum class LeaderlessMode : uint8_t {
 
 /// The interface through which generic code handles a key of any type. Each type has one stateless
 /// instance, which data_type() finds by its tag and any thread may use. The defaults here describe
-/// an opaque value. New types derive from CollectionType instead. See docs/design/types.md.
+/// a collection of named elements. See docs/design/types.md.
 class DataType {
  public:
-  constexpr explicit DataType(const TypeTraits& traits) : traits_(traits) {}
+  constexpr explicit DataType(const TypeTraits& traits)
+      : traits_(traits), layout_(traits.layout()) {}
   DataType(const DataType&) = delete;
   DataType& operator=(const DataType&) = delete;
 
   const TypeTraits& traits() const { return traits_; }
   uint8_t tag() const { return traits_.tag; }
-  /// Returns whether a key may have many elements, and so may be indexed as a Collection.
-  virtual bool is_collection() const { return false; }
+  bool is_collection() const { return traits_.is_collection; }
 
   // Stored form.
 
   /// These convert an element from and to its stored bytes. Decoding must tolerate any bytes.
-  virtual Element decode(const Sibling& stored) const { return {stored.value.bytes(), {}}; }
-  virtual Value encode(const Element& element) const { return Value::copied(element.name); }
+  virtual Element decode(const Sibling& stored) const { return decode_element(layout_, stored); }
+  virtual Value encode(const Element& element) const { return encode_element(layout_, element); }
   /// Returns the key's unexpired elements, without versions that a newer one hides.
   virtual std::vector<Element> elements(const State& state, uint64_t now_ms) const {
     return newest_elements(state, tag(), now_ms);
   }
-  /// Returns the size that clients see, as in HLEN or XLEN.
-  virtual size_t count(const State& state, uint64_t now_ms) const {
-    return elements(state, now_ms).size();
-  }
   /// Returns the string that GET shows. It is called only if `appears_as_string` is set.
   virtual Value as_string(const State&, uint64_t /*now_ms*/) const { return {}; }
 
-  /// Returns elements() in the order in which Redis returns a small collection. The default is the
-  /// order of insertion.
+  /// Returns elements() in the order in which Redis returns a small collection. Unless the type has
+  /// an `order`, the default is the order of insertion.
   virtual std::vector<Element> ordered_elements(const State& state, uint64_t now_ms) const;
 
   // Compatibility with Redis.
@@ -98,14 +116,17 @@ class DataType {
   /// Converts a value that a client gave to DPUT FIELD into an element's value, in place.
   virtual OutcomeCode parse_value(std::string* /*value*/) const { return OutcomeCode::kOk; }
   /// Returns whether the items of a RESTORE payload form a valid collection of this type.
-  virtual bool can_restore(std::span<const std::string_view> /*items*/) const { return false; }
+  virtual bool can_restore(std::span<const std::string_view> items) const;
 
-  // Large collections (docs/design/types.md).
+  // Indexes (docs/design/types.md).
 
-  /// Visits all elements in order, straight from the indexes. Returns false without visiting any if
-  /// that needs the full state.
-  virtual bool visit_indexed(const Collection&, FunctionRef<void(const Element&)>) const {
-    return false;
+  /// Returns the elements() of a packed key, sorted as the index `order` sorts them. Every command
+  /// that needs the order calls this, so it should not build sort keys.
+  virtual std::vector<const Sibling*> sorted(const State&, uint64_t /*now_ms*/) const { return {}; }
+  /// Returns the bytes that all versions of an element share, and that no other element has. A type
+  /// without names returns an empty string for an element that cannot have other versions.
+  virtual std::string_view identity(const Sibling& element) const {
+    return decode_element(layout_, element).name;
   }
   /// Returns the sort key of an element in Collection::primary(). All versions of an element have
   /// the same key, and different elements rarely do. Keys are stored, so they must never change.
@@ -117,7 +138,8 @@ class DataType {
   /// Returns the element's unique sort key in Collection::secondary(), or an empty string to leave
   /// it out of that index.
   virtual std::string secondary_key(const Sibling&) const { return {}; }
-  /// Returns whether clients count the element. A stream's consumer groups do not count.
+  /// Returns whether clients count the element. A stream's consumer groups do not count. Such
+  /// elements must come last in the primary index.
   virtual bool is_counted(const Sibling&) const { return true; }
   /// Returns whether `a` and `b`, which have the same primary key, are versions of one element.
   virtual bool is_same_element(const Sibling& a, const Sibling& b) const {
@@ -129,6 +151,23 @@ class DataType {
 
  private:
   TypeTraits traits_;
+  ElementLayout layout_;
+};
+
+// Each function returns the only instance of a type, and is defined in that type's folder.
+const DataType& string_type();
+const DataType& hash_type();
+const DataType& set_type();
+const DataType& sorted_set_type();
+const DataType& list_type();
+const DataType& hyperloglog_type();
+const DataType& stream_type();
+const DataType& chunk_type();
+
+/// All data types. A type must be listed here for data_type() to find it.
+inline constexpr std::array kDataTypes = {
+    string_type, hash_type,        set_type,    sorted_set_type,
+    list_type,   hyperloglog_type, stream_type, chunk_type,
 };
 
 /// Returns the type with this tag. A tag that this release does not know yields a type named

@@ -1,11 +1,17 @@
 #include "replication/types/key.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/causal/field_ttl.h"
 #include "replication/types/collections/collection.h"
-#include "replication/types/collections/collection_subset.h"
+#include "replication/types/data_type.h"
 #include "replication/types/execution/staged_key.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/items.h"
 
 namespace kindred::types {
 
@@ -38,9 +44,8 @@ void Key::run(Interpreter interpreter, std::string_view command, Outcome* outcom
   }
   outcome->applied = result_.applied;
   outcome->dot = result_.dot;
-  if (staged_ != nullptr && operation_->has_flag(op_flag::kWantEffects)) {
-    outcome->effects = result_.effects;
-  } else {
+  outcome->effects = result_.effects;
+  if (staged_ == nullptr || !operation_->has_flag(op_flag::kWantEffects)) {
     outcome->events = 0;
   }
 }
@@ -58,7 +63,8 @@ void Key::fail(const Outcome& error) {
   }
 }
 
-/// Finds out what clients see. Afterwards `all_` is set only if its indexes can answer reads.
+/// Finds out what clients see. If the key exists, `all_` then is set only if its indexes can answer
+/// reads.
 void Key::open() {
   if (all_ != nullptr && all_->type() == kTypeChunk) {
     if (auto string = all_->is_fully_expired(now_ms_) ? std::nullopt : ChunkedString::open(*all_)) {
@@ -69,13 +75,11 @@ void Key::open() {
     return;
   }
   if (all_ != nullptr) {
-    if (all_->is_fully_expired(now_ms_) || all_->have_all_fields_expired(now_ms_)) {
-      all_ = nullptr;
+    if (!all_->has_passed_expiry(now_ms_)) {
+      shown_ = all_->shown(now_ms_);
       return;
     }
-    if (!all_->has_passed_expiry(now_ms_)) {
-      shown_ = Sibling{all_->highest_dot(), all_->expiry_times().next_expiry_ms(now_ms_), Value(),
-                       all_->type(), /*is_register=*/true};
+    if (all_->is_fully_expired(now_ms_)) {
       return;
     }
     // Some elements were written after the expiry time. Only the full state tells them apart.
@@ -103,16 +107,12 @@ bool Key::holds(uint8_t type) {
   return found != nullptr && found->type == type;
 }
 
-KeyPart Key::read(uint8_t type, Select select) {
+Elements Key::read(uint8_t type) {
+  static const State kNoElements;
   if (!holds(type)) {
-    return {};
+    return {kNoElements, type, now_ms_};
   }
-  if (all_ == nullptr) {
-    return {state_};
-  }
-  CollectionSubset subset(*all_, now_ms_);
-  return select(subset) ? KeyPart{nullptr, subset.state(), subset.omitted()}
-                        : KeyPart{nullptr, all_->full_state()};
+  return all_ != nullptr ? Elements(*all_, now_ms_) : Elements(*state_, type, now_ms_);
 }
 
 std::optional<StringSource> Key::string() {
@@ -136,7 +136,7 @@ uint64_t Key::stored_bytes() {
                               : value_bytes(*state_);
 }
 
-bool Key::write(const ElementEdit& edit) {
+bool Key::write(uint8_t type, EditElements edit, bool replaces) {
   KINDRED_ASSERT(!after_write_, "A command writes at most once.");
   if (staged_ == nullptr) {
     fail(OutcomeCode::kStorageFailed);  // A faulty peer has sent a write as a read.
@@ -144,8 +144,16 @@ bool Key::write(const ElementEdit& edit) {
   if (result_.code != OutcomeCode::kOk) {
     return false;
   }
+  const auto apply = [&](ElementEditor& editor, const MutationLimits& limits) {
+    const bool is_changed = edit(editor, limits);
+    if (result_.code != OutcomeCode::kOk) {
+      editor.discard();
+    }
+    return is_changed && result_.code == OutcomeCode::kOk;
+  };
+  const ElementEdit checked{type, apply, replaces};
   StagingContext context = *context_;
-  context.edit = &edit;
+  context.edit = &checked;
   const Outcome written = staged_->run(*operation_, context);
   after_write_.emplace(pages::WorkScope::kMayBlock);
   fail(written);
@@ -153,6 +161,78 @@ bool Key::write(const ElementEdit& edit) {
   result_.dot = written.dot;
   result_.effects |= written.effects;
   return written.applied;
+}
+
+Value contents_of(Key& key) {
+  if (key.shown() == nullptr) {
+    return {};
+  }
+  const uint8_t type = key.shown()->type;
+  if (type == kTypeString) {
+    const StringSource string = *key.string();
+    Value bytes = string.read(0, string.size);
+    bytes.own();
+    return bytes;
+  }
+  const Elements elements = key.read(type);
+  const std::optional<ResolvedFields> ttls =
+      elements.has_field_ttls() ? std::optional(ResolvedFields(elements.state())) : std::nullopt;
+  const bool has_values = data_type(type).traits().has_values;
+  ItemWriter items;
+  std::vector<int64_t> times;
+  elements.visit([&](const Element& element) {
+    items.add(element.name);
+    if (has_values) {
+      items.add(element.value);
+    }
+    if (ttls) {
+      times.push_back(as_field_time(ttls->expire_at_ms(element.name)));
+    }
+  });
+  if (std::ranges::any_of(times, [](int64_t time) { return time != kNoFieldTtl; })) {
+    items.add(encode_field_numbers(times));
+  }
+  return items.take();
+}
+
+void replace_contents(Key& key, uint8_t type, Names items, uint64_t expire_at_ms) {
+  pages::charge_work(kWorkPerWrittenElement * items.size());
+  if (!data_type(type).can_restore(items)) {
+    return key.fail(OutcomeCode::kStorageFailed);
+  }
+  const TypeTraits& traits = data_type(type).traits();
+  std::vector<Element> elements;
+  size_t bytes = 0;
+  for (size_t i = 0; i + traits.items_per_element() <= items.size();
+       i += traits.items_per_element()) {
+    elements.push_back({items[i], traits.has_values ? items[i + 1] : std::string_view()});
+    bytes += elements.back().name.size() + elements.back().value.size();
+  }
+  const auto apply = [&](ElementEditor& editor, const MutationLimits& limits) {
+    if (bytes > limits.value_bytes_max || elements.size() > traits.elements_max) {
+      key.fail(bytes > limits.value_bytes_max ? OutcomeCode::kTooLong
+                                              : OutcomeCode::kTooManyElements);
+      return false;
+    }
+    if (type == kTypeHash) {
+      restore_fields(elements, field_expiries_in(items), editor, key.now_ms());
+    } else if (traits.has_names) {
+      editor.put(elements);
+    } else {
+      for (const Element& element : elements) {
+        editor.add(new_element(type, element));
+      }
+    }
+    editor.expire_at_ms = expire_at_ms;
+    return true;
+  };
+  key.write(type, apply, /*replaces=*/true);
+}
+
+std::string_view encoding_of(Key& key) {
+  const uint8_t type = key.shown()->type;
+  return type == kTypeString ? encoding_of(*key.string())
+                             : encoding_of(key.read(type), key.now_ms());
 }
 
 }  // namespace kindred::types

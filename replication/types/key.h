@@ -10,13 +10,12 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/command.h"
 #include "replication/types/mutation.h"
-#include "replication/types/string/chunked_string.h"
+#include "replication/types/string/chunks.h"
 #include "replication/types/string/string_read.h"
 
 namespace kindred::types {
 
 class Collection;
-class CollectionSubset;
 class StagedKey;
 struct StagingContext;
 
@@ -24,33 +23,16 @@ struct StagingContext;
 inline constexpr size_t kWorkPerWrittenElement = 4;
 
 using Names = std::span<const std::string_view>;
-/// Receives an element, whose views are valid only during the call.
-using ElementVisitor = FunctionRef<void(const Element&)>;
 
-/// Selects the elements of a paged collection that a function needs. It may return false to get the
-/// entire collection, which is always correct but takes O(N).
-using Select = FunctionRef<bool(CollectionSubset&)>;
-inline constexpr auto kSelectNothing = [](CollectionSubset&) { return true; };
-inline constexpr auto kSelectAll = [](CollectionSubset&) { return false; };
+/// Records changes in the editor, and returns whether clients can see them. The changes are stored
+/// even if they cannot, unless the function has called Key::fail().
+using EditElements = FunctionRef<bool(ElementEditor&, const MutationLimits&)>;
 
 /// A change of a collection's elements. See Key::write().
 struct ElementEdit {
   uint8_t type;
-  Select select;
-  /// Edits the selected elements, and returns whether it changed them. New elements have no dots
-  /// (write ids) yet. If it fails, it calls Key::fail() and changes nothing.
-  FunctionRef<bool(State*, const MutationLimits&)> apply;
-  bool replaces = false;      // Whether it replaces the key, whatever its type.
-  uint64_t expire_at_ms = 0;  // The expiry time of a replacement, or 0 for the keyspace's default.
-};
-
-/// The elements that Key::read() has selected.
-struct KeyPart {
-  const State* packed = nullptr;  // The key's own state, or null if `subset` applies.
-  State subset = {};
-  OmittedElements omitted = {};
-
-  const State& state() const { return packed != nullptr ? *packed : subset; }
+  EditElements apply;
+  bool replaces = false;
 };
 
 /// The key on which a command runs. Classes such as Hash and List give typed access to it.
@@ -84,17 +66,16 @@ class Key {
   const Sibling* shown();
   /// Returns whether the key exists with this type. Fails with kWrongType if it has another one.
   bool holds(uint8_t type);
-  /// Returns the key's indexes if it holds a paged collection of this type, and otherwise null.
-  const Collection* indexes(uint8_t type) { return holds(type) ? all_ : nullptr; }
-  /// Returns at least the selected elements of a collection of this type.
-  KeyPart read(uint8_t type, Select select);
+  /// Returns the elements of a collection of this type, or none unless holds() is true.
+  Elements read(uint8_t type);
   /// Returns the key's string, or nullopt if it has none. It is valid as long as this object.
   std::optional<StringSource> string();
   /// Returns the total size of the key's stored versions.
   uint64_t stored_bytes();
 
   /// Applies an edit after checking the type, and returns whether it changed the key.
-  bool write(const ElementEdit& edit);
+  /// With `replaces`, the edit starts from an empty collection whatever the key holds.
+  bool write(uint8_t type, EditElements edit, bool replaces = false);
 
  private:
   void open();
@@ -115,5 +96,19 @@ class Key {
   std::optional<pages::WorkScope> after_write_;
   Outcome result_;
 };
+
+// These read or replace the whole value of a key of any type.
+
+/// Returns a string's bytes, or a collection's items as ItemWriter encodes them: each element's
+/// name, followed by its value if the type has values. A hash may have one more item, with the
+/// expiry times of its fields (see field_expiries_in()).
+[[nodiscard]] Value contents_of(Key& key);
+
+/// Replaces the key with a collection that has these items. An `expire_at_ms` of 0 selects the
+/// keyspace's default TTL.
+void replace_contents(Key& key, uint8_t type, Names items, uint64_t expire_at_ms);
+
+/// Returns the OBJECT ENCODING of a key that exists.
+[[nodiscard]] std::string_view encoding_of(Key& key);
 
 }  // namespace kindred::types

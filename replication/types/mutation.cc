@@ -1,14 +1,11 @@
 #include "replication/types/mutation.h"
 
 #include <algorithm>
-#include <cstring>
-#include <string>
-#include <vector>
+#include <utility>
 
 #include "replication/types/floats.h"
 #include "replication/types/integers.h"
-#include "replication/types/string/bitfield.h"
-#include "replication/types/string/string_change.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
@@ -34,36 +31,23 @@ Mutation write_bytes(std::string&& bytes, const Sibling* old) {
   return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
 
-void return_old_value(Mutation& mutation, const Sibling* old) {
-  mutation.outcome.has_value = old != nullptr;
-  if (old != nullptr) {
-    mutation.outcome.value = old->value;
-    mutation.outcome.value.own();
+/// Evaluates NX, XX, GT and LT. As in Redis, a key without a TTL counts as having an infinite one.
+bool expiry_allowed(const Operation& expire, uint64_t current) {
+  if (expire.has_flag(current != 0 ? op_flag::kExpireIfNone : op_flag::kExpireIfAny)) {
+    return false;
   }
+  if (expire.has_flag(op_flag::kExpireIfLater) &&
+      (current == 0 || expire.expire_at_ms <= current)) {
+    return false;
+  }
+  return !expire.has_flag(op_flag::kExpireIfEarlier) || current == 0 ||
+         expire.expire_at_ms < current;
 }
 
-bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
-  if (expire.terms.if_none && current != 0) {
-    return false;
-  }
-  if (expire.terms.if_any && current == 0) {
-    return false;
-  }
-  if (expire.terms.if_later && (current == 0 || expire.at_ms <= current)) {
-    return false;
-  }
-  return !expire.terms.if_earlier || current == 0 || expire.at_ms < current;
-}
-
-/// Builds the result of DEL, EXPIRE or PERSIST. The caller has already checked conditions such as
-/// NX, and passes the resulting effect as `change`.
-Mutation delete_or_expire(Mutation::Effect change, uint64_t at_ms, bool returns_old,
-                          const Sibling* old) {
+/// Builds the result of DEL, EXPIRE or PERSIST. `applies` says whether conditions such as NX hold.
+Mutation delete_or_expire(bool applies, Mutation::Effect change, uint64_t at_ms = 0) {
   Mutation result;
-  if (returns_old) {
-    return_old_value(result, old);
-  }
-  if (change != Mutation::Effect::kNothing) {
+  if (applies) {
     result.effect = change;
     result.expire_at_ms = at_ms;
     result.outcome.applied = true;
@@ -72,139 +56,108 @@ Mutation delete_or_expire(Mutation::Effect change, uint64_t at_ms, bool returns_
   return result;
 }
 
+Mutation set_conditionally(const Operation& set, const Sibling* old, uint64_t now_ms) {
+  if (set.has_flag(old != nullptr ? op_flag::kIfAbsent : op_flag::kIfPresent)) {
+    return {};
+  }
+  const bool keep = set.has_flag(op_flag::kKeepExpiry) && old != nullptr;
+  Mutation result = write_string_value(set.value, keep ? old->expire_at_ms : set.expire_at_ms);
+  if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
+    result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
+  }
+  return result;
+}
+
+Mutation edit_string(const Operation& operation, const Sibling* old, const MutationLimits& limits) {
+  const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
+  const StringEdit edit(operation, before.size(), limits.value_bytes_max);
+  std::string bytes;
+  if (edit.writes()) {
+    bytes.reserve(edit.size_after());
+    bytes.append(before);
+  }
+  Outcome outcome = edit.apply(&bytes);
+  Mutation result = outcome.applied ? write_bytes(std::move(bytes), old) : Mutation();
+  result.outcome = std::move(outcome);
+  return result;
+}
+
+Mutation increment(int64_t by, const Sibling* old) {
+  int64_t number = 0;
+  if (old != nullptr && !parse_integer(old->value.bytes(), &number)) {
+    return refuse(OutcomeCode::kNotAnInteger);
+  }
+  int64_t sum = 0;
+  if (__builtin_add_overflow(number, by, &sum)) {
+    return refuse(OutcomeCode::kOverflow);
+  }
+  Mutation result = write_bytes(std::to_string(sum), old);
+  result.outcome.integer = sum;
+  return result;
+}
+
+Mutation increment_by_float(std::string_view text, const Sibling* old) {
+  long double number = 0;
+  long double by = 0;
+  if ((old != nullptr && !parse_long_double(old->value.bytes(), &number)) ||
+      !parse_long_double(text, &by)) {
+    return refuse(OutcomeCode::kNotAFloat);
+  }
+  const long double sum = number + by;
+  if (!is_finite(sum)) {
+    return refuse(OutcomeCode::kNanOrInfinity);
+  }
+  Mutation result = write_bytes(format_long_double(sum), old);
+  result.outcome.value = result.value;
+  result.outcome.has_value = true;
+  return result;
+}
+
 /// Executes each kind of string change for mutate(), which has already checked the key's type.
-struct MutationVisitor {
+Mutation change_string(const Operation& operation, const Sibling* old, uint64_t now_ms,
+                       const MutationLimits& limits) {
   using Effect = Mutation::Effect;
-
-  const Operation& operation;
-  const Sibling* old;
-  uint64_t now_ms;
-  const MutationLimits& limits;
-
-  Mutation operator()(string_change::ConditionalSet set) const {
-    const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
-    Mutation result;
-    if (!refused) {
-      const bool keep = set.terms.keeps_expiry && old != nullptr;
-      result =
-          write_string_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
-      if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
-        result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
-      }
-    }
-    if (set.terms.returns_old) {
-      return_old_value(result, old);
-    }
-    return result;
-  }
-
-  Mutation operator()(string_change::Delete removal) const {
-    return delete_or_expire(old != nullptr ? Effect::kDelete : Effect::kNothing, 0,
-                            removal.returns_old, old);
-  }
-
-  Mutation operator()(string_change::Append append) const {
-    const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-    if (before.size() + append.tail.size() > limits.value_bytes_max) {
-      return refuse(OutcomeCode::kTooLong);
-    }
-    std::string joined;
-    joined.reserve(before.size() + append.tail.size());
-    joined.append(before).append(append.tail);
-    Mutation result = write_bytes(std::move(joined), old);
-    result.outcome.integer = static_cast<int64_t>(result.value.size());
-    return result;
-  }
-
-  Mutation operator()(string_change::SetRange range) const {
-    const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-    const std::string_view patch = range.patch;
-    if (range.offset < 0) {
-      return refuse(OutcomeCode::kBadOffset);
-    }
-    if (patch.empty()) {
-      Mutation result;
-      result.outcome.integer = static_cast<int64_t>(before.size());
-      return result;
-    }
-    const auto offset = static_cast<uint64_t>(range.offset);
-    if (offset > limits.value_bytes_max || offset + patch.size() > limits.value_bytes_max) {
-      return refuse(OutcomeCode::kTooLong);
-    }
-    std::string patched(before);
-    patched.resize(std::max<size_t>(before.size(), offset + patch.size()), '\0');
-    std::memcpy(patched.data() + offset, patch.data(), patch.size());
-    Mutation result = write_bytes(std::move(patched), old);
-    result.outcome.integer = static_cast<int64_t>(result.value.size());
-    return result;
-  }
-
-  /// Executes SETBIT or BITFIELD. As in Redis, the string grows to fit every write, even one that
-  /// then fails with an overflow.
-  Mutation operator()(string_change::EditBits edit) const {
-    std::vector<BitfieldOp> ops;
-    if (!decode_bitfield(edit.program, &ops)) {
+  switch (operation.modification) {
+    case Modification::kSet:
+      return set_conditionally(operation, old, now_ms);
+    case Modification::kDelete:
+    case Modification::kGetDelete:
+      return delete_or_expire(old != nullptr, Effect::kDelete);
+    case Modification::kAppend:
+    case Modification::kSetRange:
+    case Modification::kBitfield:
+      return edit_string(operation, old, limits);
+    case Modification::kIncrement:
+      return increment(operation.operand, old);
+    case Modification::kIncrementByFloat:
+      return increment_by_float(operation.value.bytes(), old);
+    case Modification::kExpire:
+      return delete_or_expire(
+          old != nullptr && expiry_allowed(operation, old->expire_at_ms),
+          operation.expire_at_ms <= now_ms ? Effect::kDelete : Effect::kKeepSiblings,
+          operation.expire_at_ms);
+    case Modification::kPersist:
+      return delete_or_expire(old != nullptr && old->expire_at_ms != 0, Effect::kKeepSiblings);
+    default:
       return refuse(OutcomeCode::kStorageFailed);
-    }
-    std::string bytes(old != nullptr ? old->value.bytes() : std::string_view());
-    const uint64_t size = std::max<uint64_t>(bytes.size(), bytes_written(ops));
-    if (size > limits.value_bytes_max) {
-      return refuse(OutcomeCode::kTooLong);
-    }
-    bytes.resize(size, '\0');
-    const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
-    Mutation result = write_bytes(std::move(bytes), old);
-    if (operation.has_flag(op_flag::kWantEffects) && old != nullptr && old->value == result.value) {
-      result.outcome.effects = effect::kUnchanged;
-    }
-    result.outcome.value = Value::copied(encode_results(results));
-    result.outcome.has_value = true;
-    return result;
   }
+}
 
-  Mutation operator()(string_change::Increment increment) const {
-    int64_t number = 0;
-    if (old != nullptr && !parse_integer(old->value.bytes(), &number)) {
-      return refuse(OutcomeCode::kNotAnInteger);
-    }
-    int64_t sum = 0;
-    if (__builtin_add_overflow(number, increment.by, &sum)) {
-      return refuse(OutcomeCode::kOverflow);
-    }
-    Mutation result = write_bytes(std::to_string(sum), old);
-    result.outcome.integer = sum;
-    return result;
-  }
+/// Gives an ordinary string the methods of ChunkedString that StringEdit uses.
+struct OrdinaryString {
+  std::string& bytes;
 
-  Mutation operator()(string_change::IncrementByFloat increment) const {
-    long double number = 0;
-    long double by = 0;
-    if ((old != nullptr && !parse_long_double(old->value.bytes(), &number)) ||
-        !parse_long_double(increment.by, &by)) {
-      return refuse(OutcomeCode::kNotAFloat);
-    }
-    const long double sum = number + by;
-    if (!is_finite(sum)) {
-      return refuse(OutcomeCode::kNanOrInfinity);
-    }
-    Mutation result = write_bytes(format_long_double(sum), old);
-    result.outcome.value = result.value;
-    result.outcome.has_value = true;
-    return result;
+  uint64_t size() const { return bytes.size(); }
+  std::string read(uint64_t offset, uint64_t count) const {
+    std::string part = bytes.substr(std::min(offset, size()), count);
+    part.resize(count, '\0');
+    return part;
   }
-
-  Mutation operator()(string_change::Expire expire) const {
-    const bool is_allowed = old != nullptr && expiry_allowed(expire, old->expire_at_ms);
-    const Effect change = expire.at_ms <= now_ms ? Effect::kDelete : Effect::kKeepSiblings;
-    return delete_or_expire(is_allowed ? change : Effect::kNothing, expire.at_ms,
-                            expire.returns_old, old);
+  void write(uint64_t offset, std::string_view part) {
+    bytes.resize(std::max(size(), offset), '\0');
+    bytes.replace(offset, part.size(), part);
   }
-  Mutation operator()(string_change::Persist persist) const {
-    const bool expires = old != nullptr && old->expire_at_ms != 0;
-    return delete_or_expire(expires ? Effect::kKeepSiblings : Effect::kNothing, 0,
-                            persist.returns_old, old);
-  }
-  Mutation operator()(std::monostate) const { return refuse(OutcomeCode::kStorageFailed); }
+  void touch() {}
 };
 
 const Sibling* last_alive(const State& state, uint64_t now_ms) {
@@ -253,33 +206,89 @@ Mutation mutate(const Operation& operation, const Sibling* old, uint64_t now_ms,
   if (old != nullptr && old->type != kTypeString && needs_old_value(operation)) {
     return refuse(OutcomeCode::kWrongType);
   }
-  return visit_change(operation, MutationVisitor{operation, old, now_ms, limits});
+  Mutation result = change_string(operation, old, now_ms, limits);
+  if (old != nullptr && (operation.has_flag(op_flag::kReturnOld) ||
+                         operation.modification == Modification::kGetDelete)) {
+    result.outcome.has_value = true;
+    result.outcome.value = old->value;
+    result.outcome.value.own();
+  }
+  return result;
 }
 
-bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,
-                    State* state) {
-  state->round = 0;
-  if (mutation.effect == Mutation::Effect::kElements) {
-    apply_elements(*state, dot, std::move(mutation.elements));
-    return true;
-  }
-  if (mutation.effect == Mutation::Effect::kKeepSiblings) {
-    const Stamp living = living_strings(*state, now_ms);
-    const Stamp top = state->highest_stamp();
-    if (living == 0 || top >= dot.stamp || dot.stamp - top < living) {
-      return false;
-    }
-    apply_expiry(*state, dot.actor, dot.stamp - living + 1, mutation.expire_at_ms, now_ms);
-    return true;
-  }
-  const NewVersion version{dot, mutation.expire_at_ms, mutation.value};
-  const NewVersion* written = mutation.effect == Mutation::Effect::kRegister ? &version : nullptr;
-  if (keyspace == nullptr || keyspace->has_registers) {
-    apply_register(*state, dot, written);
+Outcome sibling_error(OutcomeCode code, size_t allowed, size_t found) {
+  Outcome outcome = failure(code);
+  outcome.needed = static_cast<uint8_t>(std::min<size_t>(allowed, UINT8_MAX));
+  outcome.seen = static_cast<uint8_t>(std::min<size_t>(found, UINT8_MAX));
+  return outcome;
+}
+
+bool StringEdit::is_edit(const Operation& operation) {
+  return operation.modification == Modification::kAppend ||
+         operation.modification == Modification::kSetRange ||
+         operation.modification == Modification::kBitfield;
+}
+
+StringEdit::StringEdit(const Operation& operation, uint64_t size, uint64_t size_max) {
+  if (operation.modification == Modification::kBitfield) {
+    const bool is_valid =
+        decode_bitfield(operation.value.bytes(), &fields_) && bytes_written(fields_) > 0;
+    code_ = is_valid ? OutcomeCode::kOk : OutcomeCode::kStorageFailed;
+  } else if (operation.modification == Modification::kSetRange) {
+    code_ = operation.operand < 0 ? OutcomeCode::kBadOffset : OutcomeCode::kOk;
+    offset_ = static_cast<uint64_t>(operation.operand);
+    patch_ = operation.value.bytes();
+    writes_ = !patch_.empty();
   } else {
-    apply_put(*state, context_of_read(*state), dot, written);
+    offset_ = size;
+    patch_ = operation.value.bytes();
   }
-  return true;
+  const uint64_t end = writes() ? std::max(offset_ + patch_.size(), bytes_written(fields_)) : 0;
+  if (end > std::min(size_max, kChunkedBytesMax)) {
+    code_ = OutcomeCode::kTooLong;
+  }
+  size_after_ = std::max(size, end);
+}
+
+template <typename String>
+Outcome StringEdit::apply_to(String& string) const {
+  Outcome outcome = failure(code_);
+  outcome.applied = writes();
+  if (code_ != OutcomeCode::kOk) {
+    return outcome;
+  }
+  if (fields_.empty()) {
+    if (writes_) {
+      patch_.empty() ? string.touch() : string.write(offset_, patch_);
+    }
+    outcome.integer = static_cast<int64_t>(size_after_);
+    return outcome;
+  }
+  // As in Redis, the string grows to fit every write, even one that then fails with an overflow.
+  bool is_changed = size_after_ != string.size();
+  std::vector<BitfieldResult> results;
+  for (const BitfieldOp& field : fields_) {
+    const std::string before = string.read(field.first_byte(), field.byte_count());
+    std::string after = before;
+    results.push_back(run_bitfield(field.within_its_bytes(), after));
+    is_changed = is_changed || after != before;
+    if (field.writes()) {
+      string.write(field.first_byte(), after);
+    }
+  }
+  outcome.has_value = true;
+  outcome.value = Value::copied(encode_results(results));
+  outcome.effects = is_changed ? 0 : effect::kUnchanged;
+  return outcome;
+}
+
+Outcome StringEdit::apply(ChunkedString* string) const {
+  return apply_to(*string);
+}
+
+Outcome StringEdit::apply(std::string* string) const {
+  OrdinaryString ordinary{*string};
+  return apply_to(ordinary);
 }
 
 }  // namespace kindred::types

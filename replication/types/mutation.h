@@ -1,14 +1,19 @@
 #pragma once
 
-#include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
 
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
+#include "replication/types/string/bitfield.h"
 
 namespace kindred::types {
+
+class ChunkedString;
 
 /// Returns the key's newest unexpired version (last write wins), or null if there is none. The
 /// pointer refers into `state`. For a collection the result is just one element, so use
@@ -21,7 +26,8 @@ namespace kindred::types {
 [[nodiscard]] uint64_t kept_expiry_ms(const State& state, const Keyspace* keyspace,
                                       uint64_t now_ms);
 
-/// The computed result of a read-modify-write. The caller assigns its timestamp and stores it.
+/// What a string command, DEL or TTL change does to the value that clients see. StagedKey turns it
+/// into versions with timestamps.
 struct Mutation {
   enum class Effect : uint8_t {
     kNothing,   // Writes nothing.
@@ -29,26 +35,11 @@ struct Mutation {
     kDelete,    // Deletes the key.
     /// Changes only the TTL, by rewriting every unexpired version with `expire_at_ms`.
     kKeepSiblings,
-    kElements,  // Applies the collection update in `elements`.
   };
   Effect effect = Effect::kNothing;
   Value value;
   uint64_t expire_at_ms = 0;
-  ElementsWrite elements;
   Outcome outcome;  // The reply to send once the write succeeds.
-};
-
-/// A summary of the elements that were omitted from a state because the request does not need them.
-struct OmittedElements {
-  size_t count = 0;  // The number of omitted elements that a client would count.
-  /// The number of omitted stored versions. Unlike `count`, it includes hidden concurrent versions
-  /// and a stream's internal records.
-  size_t siblings = 0;
-  uint64_t bytes = 0;
-  uint8_t type = kTypeString;
-
-  /// Returns whether these elements make the key exist. Those of a hash may all have expired.
-  bool any_alive() const { return (type == kTypeHash ? count : siblings) > 0; }
 };
 
 /// Whether other sites accept writes of the key independently, as they do with local quorums.
@@ -57,25 +48,54 @@ enum class OtherSites : uint8_t { kNone, kReachable, kUnreachable };
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
-  OmittedElements omitted = {};
   OtherSites other_sites = OtherSites::kNone;
-  bool is_partial = false;  // True if the state was read from less than a quorum.
-  bool is_hint = false;     // True if the state consists only of a fallback node's hints.
+  bool is_hint = false;  // True if the state consists only of a fallback node's hints.
 };
+
+inline bool is_ttl_change(const Operation& operation) {
+  return operation.modification == Modification::kExpire ||
+         operation.modification == Modification::kPersist;
+}
 
 /// Returns whether the operation replies with the current value or computes the new one from it.
 [[nodiscard]] bool needs_old_value(const Operation& operation);
 
 /// Computes the effect and reply of a string command, DEL or TTL change, without applying it.
 /// `old` is the key's value as a client sees it, or null if the key does not exist. If the key is a
-/// collection, Workspace translates the result into changes of its elements.
+/// collection, StagedKey translates the result into changes of its elements.
 [[nodiscard]] Mutation mutate(const Operation& operation, const Sibling* old, uint64_t now_ms,
                               const MutationLimits& limits);
 
-/// Applies a mutation to `state` as the write with id `dot`. `keyspace` may be null. A TTL change
-/// rewrites each unexpired version with its own new timestamp, the last being `dot.stamp`. It
-/// returns false if `dot.stamp` is not far enough above the key's existing timestamps for that.
-[[nodiscard]] bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation,
-                                  uint64_t now_ms, State* state);
+/// Returns an error that reports how many concurrent versions are allowed and how many were found.
+[[nodiscard]] Outcome sibling_error(OutcomeCode code, size_t allowed, size_t found);
+
+/// An APPEND, SETRANGE, SETBIT or BITFIELD, prepared for an ordinary or a chunked string. The
+/// object must not outlive the operation.
+class StringEdit {
+ public:
+  [[nodiscard]] static bool is_edit(const Operation& operation);
+
+  /// Prepares the edit of a string that has `size` bytes and may grow to `size_max`.
+  StringEdit(const Operation& operation, uint64_t size, uint64_t size_max);
+
+  /// Returns false if the command fails or has nothing to write.
+  bool writes() const { return writes_ && code_ == OutcomeCode::kOk; }
+  uint64_t size_after() const { return size_after_; }
+
+  /// Changes the string if writes() is true, and returns the reply.
+  [[nodiscard]] Outcome apply(ChunkedString* string) const;
+  [[nodiscard]] Outcome apply(std::string* string) const;
+
+ private:
+  template <typename String>
+  Outcome apply_to(String& string) const;
+
+  OutcomeCode code_ = OutcomeCode::kOk;
+  bool writes_ = true;
+  uint64_t size_after_ = 0;
+  uint64_t offset_ = 0;
+  std::string_view patch_;
+  std::vector<BitfieldOp> fields_;
+};
 
 }  // namespace kindred::types

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,12 +12,6 @@ namespace kindred::types {
 template <typename T>
 void put(std::string* out, T value) {
   ByteWriter(out).fixed(value);
-}
-
-/// Appends a presence byte, followed by the number or by 0.
-inline void put(std::string* out, std::optional<int64_t> number) {
-  put(out, number.has_value());
-  put(out, number.value_or(0));
 }
 
 template <typename First, typename Second, typename... Rest>
@@ -57,11 +50,6 @@ class PackedDecoder : public ByteReader {
     *field = fixed<T>();
   }
   void read_field(bool* field) { *field = boolean(); }
-  void read_field(std::optional<int64_t>* field) {
-    const bool is_present = u8() != 0;
-    const auto number = fixed<int64_t>();
-    *field = is_present ? std::optional(number) : std::nullopt;
-  }
 };
 
 }  // namespace kindred::types

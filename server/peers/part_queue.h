@@ -6,7 +6,7 @@
 #include <string>
 
 #include "protocol/peer/framing/large_frame.h"
-#include "protocol/record/hash_stream.h"
+#include "protocol/record/hash.h"
 
 namespace kindred::peers {
 

@@ -46,8 +46,10 @@ std::string Checkpoint::for_each(const record::StoredKeyRange& range,
 std::string Checkpoint::verify() {
   const auto ignore = [](const KeyRef&, const State&) {};
   // The keys and the hints sort before the round marks.
-  const std::string error = for_each({"", record::all_round_marks_range().end}, ignore);
-  return error.empty() ? for_each(record::all_log_records_range(), ignore) : error;
+  const std::string error =
+      for_each({"", record::kind_range(record::StoredKind::kRoundMark).end}, ignore);
+  return error.empty() ? for_each(record::kind_range(record::StoredKind::kLogRecord), ignore)
+                       : error;
 }
 
 std::string Checkpoint::unreadable(const std::string& why) const {

@@ -85,17 +85,18 @@ std::string read_logged_effects(const Checkpoints& checkpoints, const LogFilter&
   for (const auto& checkpoint : checkpoints) {
     std::map<PartitionIndex, std::vector<atomic::LogRecord>> stored;
     const KeyPartitions partitions = checkpoint->config().partitions();
-    std::string error = checkpoint->for_each(
-        record::all_log_records_range(), [&](const KeyRef& key, const State& state) {
-          if (auto record = atomic::decode_log_record(state)) {
-            const auto layer = static_cast<uint32_t>(key.hash >> 32);
-            const uint16_t group = partitions.in_layer(key.partition, layer);
-            if (checkpoint->config().log_groups.is_current(
-                    group, core::Topology::number_of(record->promise.epoch))) {
-              stored[group].push_back(std::move(*record));
-            }
-          }
-        });
+    std::string error =
+        checkpoint->for_each(record::kind_range(record::StoredKind::kLogRecord),
+                             [&](const KeyRef& key, const State& state) {
+                               if (auto record = atomic::decode_log_record(state)) {
+                                 const auto layer = static_cast<uint32_t>(key.hash >> 32);
+                                 const uint16_t group = partitions.in_layer(key.partition, layer);
+                                 if (checkpoint->config().log_groups.is_current(
+                                         group, core::Topology::number_of(record->promise.epoch))) {
+                                   stored[group].push_back(std::move(*record));
+                                 }
+                               }
+                             });
     if (!error.empty()) {
       return error;
     }

@@ -44,7 +44,7 @@ bool MergedKeys::is_clean(NodeId node, PartitionIndex partition) const {
 /// Opens a cursor for the checkpoint's records and one for each node for which it holds hints, and
 /// reads its progress in tombstone cleanup.
 std::string MergedKeys::add_source(Checkpoint& checkpoint) {
-  record::StoredKeyRange hints = record::all_hints_range();
+  record::StoredKeyRange hints = record::kind_range(record::StoredKind::kHint);
   for (std::string prefix(1, kOwnRecords); !prefix.empty(); hints.begin = prefix + '\xff') {
     if (std::string error = cursors_.emplace_back(checkpoint, prefix).advance(); !error.empty()) {
       return error;
@@ -61,7 +61,7 @@ std::string MergedKeys::add_source(Checkpoint& checkpoint) {
   }
   std::vector<core::RoundMark>& marks = marks_[checkpoint.node()];
   marks.resize(partitions_.count());
-  return checkpoint.for_each(record::all_round_marks_range(),
+  return checkpoint.for_each(record::kind_range(record::StoredKind::kRoundMark),
                              [&](const KeyRef& key, const State& state) {
                                for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
                                  marks[partitions_.in_layer(key.partition, layer)] =

@@ -48,9 +48,9 @@ class InventoryScan {
       report(stored_key, record, visitor_.wanted);
       return true;
     };
-    for (const record::StoredKeyRange& range :
-         {record::all_round_marks_range(), record::all_log_records_range(),
-          record::all_hints_range()}) {
+    for (const record::StoredKeyRange& range : {record::kind_range(record::StoredKind::kRoundMark),
+                                                record::kind_range(record::StoredKind::kLogRecord),
+                                                record::kind_range(record::StoredKind::kHint)}) {
       if (inventory_.status.ok()) {
         inventory_.status = engine_.scan(range.begin, range.end, visit);
       }

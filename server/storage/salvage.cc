@@ -127,9 +127,9 @@ void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvag
   for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
     copier.copy(record::partition_range(slot, kSlotCount));
   }
-  for (const record::StoredKeyRange& range :
-       {record::all_hints_range(), record::all_round_marks_range(),
-        record::all_log_records_range()}) {
+  for (const record::StoredKeyRange& range : {record::kind_range(record::StoredKind::kHint),
+                                              record::kind_range(record::StoredKind::kRoundMark),
+                                              record::kind_range(record::StoredKind::kLogRecord)}) {
     if (salvage->error.empty()) {
       copier.copy(range);
     }

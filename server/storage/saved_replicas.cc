@@ -70,7 +70,7 @@ bool load_saved_replica(plugins::Engine& engine, const record::ShutdownMarker& m
 }
 
 plugins::Status drop_saved_replicas(plugins::Engine& engine) {
-  const record::StoredKeyRange range = record::all_saved_range();
+  const record::StoredKeyRange range = record::kind_range(record::StoredKind::kSave);
   return engine.erase(range.begin, range.end);
 }
 

@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "protocol/rdb/crc64.h"
+#include "protocol/rdb/fields.h"
 #include "protocol/rdb/file_reader.h"
 #include "protocol/resp/glob.h"
 #include "server/transfer/bookmark.h"

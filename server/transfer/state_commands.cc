@@ -7,8 +7,8 @@
 #include "protocol/rdb/payload.h"
 #include "protocol/resp/number.h"
 #include "replication/causal/field_ttl.h"
-#include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
+#include "replication/types/key.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/zset/sorted_set.h"
 

@@ -3,14 +3,14 @@
 #include <string>
 #include <utility>
 
-#include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/hll/hyperloglog.h"
 #include "replication/types/items.h"
+#include "replication/types/key.h"
 #include "replication/types/list/list.h"
 #include "replication/types/packing.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::calls {

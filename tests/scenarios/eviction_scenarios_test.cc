@@ -62,7 +62,7 @@ class Eviction : public LeaderCluster {
   }
   Operation eviction_of(const State& chosen) const {
     Operation operation = modify(Modification::kEvict);
-    operation.integer = static_cast<int64_t>(digest(chosen));
+    operation.expected_digest = digest(chosen);
     return operation;
   }
 

@@ -117,7 +117,7 @@ class RoutedCluster {
       Operation operation;
       operation.kind = OpKind::kModify;
       operation.modification = Modification::kIncrement;
-      operation.integer = 1;
+      operation.operand = 1;
       operation.key = router.layout().client_key(0, name);
       const ClientToken token = ++cluster.world.tokens;
       cluster.asked_[token] = key;

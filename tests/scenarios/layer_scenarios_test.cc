@@ -418,7 +418,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   Operation increment = operation_on(key, OpKind::kModify);
   increment.modification = Modification::kIncrement;
-  increment.integer = 1;
+  increment.operand = 1;
   const ClientToken alone = submit(world, 1, increment);
   world.pass_ms(3'000);
   ASSERT_TRUE(world.peer(1).outcomes.contains(alone));

@@ -373,7 +373,7 @@ TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
     change(key, {.what = What::kPush, .type = kTypeList, .arguments = {"job"}});
   }
   const Outcome refused = change(kOther, pop_second);
-  EXPECT_TRUE(refused.is_answered && refused.dot.is_zero());
+  EXPECT_TRUE(refused.is_skipped && refused.dot.is_zero());
   change(0, pop);
   EXPECT_TRUE(change(kOther, pop_second).value.bytes().ends_with("job"));
 }

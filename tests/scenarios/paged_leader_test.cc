@@ -161,7 +161,7 @@ TEST_F(ColdKeys, WaitDoesNotSendTheCollection) {
   };
   Operation wait = get();
   wait.kind = OpKind::kWaitForReplicas;
-  wait.set_replicas_wanted(2);
+  wait.replicas_wanted = 2;
   EXPECT_EQ(run(2, wait).integer, 2);
 }
 

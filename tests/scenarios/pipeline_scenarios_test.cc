@@ -83,7 +83,7 @@ class PipelinedCluster {
       if (client.counts) {
         operation.kind = OpKind::kModify;
         operation.modification = Modification::kIncrement;
-        operation.integer = 1;
+        operation.operand = 1;
       } else if (!one_in(3)) {
         operation.kind = OpKind::kSet;
         operation.value = Value::copied(std::to_string(token));

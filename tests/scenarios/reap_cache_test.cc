@@ -94,7 +94,7 @@ TEST_F(CacheReaping, WaitDoesNotMistakeALostOverwriteForAReapedOne) {
   Operation wait;
   wait.kind = OpKind::kWaitForReplicas;
   wait.key = world_.key(1);
-  wait.set_replicas_wanted(2);
+  wait.replicas_wanted = 2;
   wait.context.covered.add_dot(seconds_ago(30));
   const ClientToken token = ++world_.tokens;
   world_.peer(1).shard().submit(token, wait, world_.now);

@@ -78,7 +78,7 @@ class ShardCluster : public testing::Test {
   }
   Operation increment(size_t key = 0) const {
     Operation operation = modify(Modification::kIncrement, {}, key);
-    operation.integer = 1;
+    operation.operand = 1;
     return operation;
   }
   Operation typed(const calls::TypedCall& call, size_t key = 0) const {

@@ -7,7 +7,7 @@
 #include "protocol/peer/framing/frame.h"
 #include "protocol/peer/framing/frame_reader.h"
 #include "protocol/peer/framing/large_frame.h"
-#include "protocol/record/hash_stream.h"
+#include "protocol/record/hash.h"
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
 

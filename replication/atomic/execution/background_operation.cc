@@ -8,7 +8,6 @@
 #include "replication/atomic/string_splitter.h"
 #include "replication/base/assert.h"
 #include "replication/types/string/bitfield.h"
-#include "replication/types/string/string_change.h"
 
 namespace kindred::atomic {
 
@@ -16,16 +15,13 @@ namespace {
 
 /// The length to which SETRANGE, SETBIT or BITFIELD pads a string.
 uint64_t padded_length(const Operation& operation) {
-  return types::visit_change(operation, []<typename Change>(const Change& change) -> uint64_t {
-    if constexpr (std::is_same_v<Change, types::string_change::SetRange>) {
-      return static_cast<uint64_t>(std::max<int64_t>(change.offset, 0));
-    } else if constexpr (std::is_same_v<Change, types::string_change::EditBits>) {
-      std::vector<types::BitfieldOp> edits;
-      return types::decode_bitfield(change.program, &edits) ? types::bytes_written(edits) : 0;
-    } else {
-      return 0;
-    }
-  });
+  if (operation.modification == Modification::kSetRange) {
+    return static_cast<uint64_t>(std::max<int64_t>(operation.operand, 0));
+  }
+  std::vector<types::BitfieldOp> edits;
+  const bool edits_bits = operation.modification == Modification::kBitfield &&
+                          types::decode_bitfield(operation.value.bytes(), &edits);
+  return edits_bits ? types::bytes_written(edits) : 0;
 }
 
 /// Estimates the work of an operation as a number of copied bytes.

@@ -448,7 +448,7 @@ bool Executor::has_priority_keys(const Operation& operation, Now now,
     const Sibling* found =
         types::winner(key->current.is_large() ? summary : key->current.head(), now_ms);
     if (found != nullptr && found->type == pop.popped_type) {
-      outcome->emplace().is_answered = true;
+      outcome->emplace().is_skipped = true;
       return true;
     }
   }
@@ -504,7 +504,7 @@ bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
     return complete(request, std::move(outcome));
   }
   Operation set = request.operation();
-  const Stamp above = std::max(dot.stamp, static_cast<Stamp>(std::exchange(set.integer, 0)));
+  const Stamp above = std::max(dot.stamp, std::exchange(set.stamp_above, 0));
   return run_write(request, set, key, above, now);
 }
 

@@ -7,10 +7,9 @@
 #include <vector>
 
 #include "replication/base/assert.h"
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/string/chunked_string.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::coordinator {
 

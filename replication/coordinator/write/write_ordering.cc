@@ -137,7 +137,7 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
     ++core_.metrics.restamped_writes;
     set.value = write.version.value;
     set.expire_at_ms = write.version.expire_at_ms;
-    set.integer = static_cast<int64_t>(write.highest.stamp);
+    set.stamp_above = write.highest.stamp;
   }
   atomic::Forwarder::Submission submission = submission_of(core_, op, set);
   submission.may_fall_back = op.is_sloppy() && !must_order;

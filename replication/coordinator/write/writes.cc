@@ -135,7 +135,7 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
   const ReplicateAck logged = parts_.own.log_ack(op, op.is_local() ? 0 : UINT64_MAX);
   const bool is_locked = logged.highest.stamp == UINT64_MAX;
-  op.fence = replaces_all && op.origin.forwarded() ? static_cast<Stamp>(operation.integer) : 0;
+  op.fence = replaces_all && op.origin.forwarded() ? operation.fence : 0;
   if (replaces_all &&
       (is_locked || (logged.term != 0 && !logged.is_leader && has_elements(state))) &&
       leave_to_leader(op, operation, now)) {

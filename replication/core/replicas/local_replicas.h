@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/causal/actor.h"
+#include "replication/causal/dot.h"
 #include "replication/causal/state.h"
 #include "replication/core/replicas/live_count.h"
 #include "replication/core/replicas/replica_tree.h"

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <string>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -22,7 +23,89 @@ uint8_t first_element_type(const State& state) {
   return first == state.siblings.end() ? kTypeExpiryMarker : first->type;
 }
 
+size_t random_rank(size_t size, uint64_t* random_state) {
+  // This is Knuth's MMIX generator.
+  *random_state = *random_state * 0x5851f42d4c957f2dULL + 0x14057b7ef767814fULL;
+  return static_cast<size_t>((*random_state >> 17) % size);
+}
+
+/// Returns the newest version of a name. Its dot is zero if there is none.
+Sibling visible_version(const Collection& all, std::string_view name) {
+  Sibling newest;
+  all.visit_versions(name, [&newest](const Sibling& version) {
+    if (version.dot > newest.dot && !is_ttl_record(version)) {
+      newest = version;
+    }
+  });
+  return newest;
+}
+
+constexpr uint64_t kOrphanMs = kRetiredFieldMs - 1;
+
+/// Returns the time by which the field is sorted, or 0 if it has no entry.
+uint64_t indexed_ms(const ResolvedField& field) {
+  return field.expire_at_ms() != 0 && !field.has_versions() ? kOrphanMs : field.expire_at_ms();
+}
+
+std::string expiry_key(uint64_t at_ms, const Dot& record) {
+  std::string key;
+  for (const uint64_t number : {at_ms, record.stamp, record.actor}) {
+    ByteWriter(&key).sortable(number);
+  }
+  return key;
+}
+
+uint64_t expiry_at_rank(const pages::ElementTree& tree, size_t rank) {
+  return __builtin_bswap64(ByteReader(tree.key_at(rank)).u64());
+}
+
+void count_inserted(uint64_t at_ms, FieldExpiryIndex* index) {
+  if (at_ms <= kRetiredFieldMs) {
+    ++(at_ms == kOrphanMs ? index->orphans : index->retired);
+  } else {
+    index->first_ms = earlier_expiry(index->first_ms, at_ms);
+    index->last_ms = std::max(index->last_ms, at_ms);
+  }
+}
+
+void count_erased(uint64_t at_ms, const pages::ElementTree& tree, FieldExpiryIndex* index) {
+  if (at_ms <= kRetiredFieldMs) {
+    --(at_ms == kOrphanMs ? index->orphans : index->retired);
+  } else if (tree.size() == index->leftovers()) {
+    index->first_ms = index->last_ms = 0;
+  } else if (at_ms == index->first_ms) {
+    index->first_ms = expiry_at_rank(tree, index->leftovers());
+  } else if (at_ms == index->last_ms) {
+    index->last_ms = expiry_at_rank(tree, tree.size() - 1);
+  }
+}
+
 }  // namespace
+
+size_t FieldExpiryIndex::first_unexpired(const pages::ElementTree& tree, uint64_t now_ms) const {
+  if (first_ms == 0 || now_ms < first_ms) {
+    return leftovers();
+  }
+  return now_ms >= last_ms ? tree.size() : tree.lower_bound(expiry_key(now_ms + 1, Dot()));
+}
+
+void FieldExpiryIndex::update(std::string_view name, const ResolvedField& before,
+                              const ResolvedField& after, pages::ElementTree* tree) {
+  const uint64_t old_ms = indexed_ms(before);
+  const uint64_t new_ms = indexed_ms(after);
+  if (old_ms == new_ms && before.record() == after.record()) {
+    return;
+  }
+  if (old_ms != 0) {
+    tree->erase(expiry_key(old_ms, before.record()), before.record());
+    count_erased(old_ms, *tree, this);
+  }
+  if (new_ms != 0) {
+    tree->insert(expiry_key(new_ms, after.record()),
+                 {.dot = after.record(), .value = Value::borrowed(name)});
+    count_inserted(new_ms, this);
+  }
+}
 
 bool Collection::should_page(const State& state, const PagingLimits& limits) {
   if (state.siblings.size() < 2) {
@@ -104,6 +187,48 @@ State Collection::full_state() const {
   return state;
 }
 
+State Collection::part_with(std::span<const std::string_view> names) const {
+  State state = head_;
+  Siblings& siblings = state.siblings = expiry_markers_;
+  for (const std::string_view name : names) {
+    pages::charge_work(0, name.size());
+    visit_versions(name, [&siblings](const Sibling& version) { siblings.push_back(version); });
+  }
+  sort_by_dot({siblings.data(), siblings.size()});
+  siblings.erase(std::unique(siblings.begin(), siblings.end()), siblings.end());
+  return state;
+}
+
+State Collection::expiring_fields(size_t first, size_t count) const {
+  const std::vector<Sibling> entries = secondary_.range(first, count);
+  std::vector<std::string_view> names;
+  for (const Sibling& entry : entries) {
+    names.push_back(entry.value.bytes());
+  }
+  return part_with(names);
+}
+
+Sibling Collection::random_element(uint64_t now_ms, uint64_t* random_state) const {
+  if (has_field_ttls()) {
+    const size_t rank = field_expiries_.first_unexpired(secondary_, now_ms) +
+                        random_rank(count_at(now_ms), random_state);
+    if (rank < secondary_.size()) {
+      return visible_version(*this, secondary_.at(rank).value.bytes());
+    }
+  }
+  // Only the elements without a TTL remain to choose from.
+  while (true) {
+    Sibling element = primary_.at(random_rank(primary_.size(), random_state));
+    const std::string_view name = element_of(element).name;
+    if (has_field_ttls() && (is_ttl_record(element) || resolve_field(name).expire_at_ms() != 0)) {
+      continue;
+    }
+    if (has_no_hidden_versions() || visible_version(*this, name).dot == element.dot) {
+      return element;
+    }
+  }
+}
+
 State Collection::summary() const {
   State state = head_;
   state.siblings = expiry_markers_;
@@ -148,8 +273,14 @@ bool Collection::is_fully_expired(uint64_t now_ms) const {
          stamp_unix_ms(primary_.root().newest.stamp) < expiry_times().last_passed_expiry_ms(now_ms);
 }
 
-bool Collection::have_all_fields_expired(uint64_t now_ms) const {
-  return has_field_ttls() && persistent_fields() == 0 && field_expiries_.last_ms <= now_ms;
+std::optional<Sibling> Collection::shown(uint64_t now_ms) const {
+  const bool have_all_fields_expired =
+      has_field_ttls() && persistent_fields() == 0 && field_expiries_.last_ms <= now_ms;
+  if (primary_.size() == 0 || have_all_fields_expired) {
+    return std::nullopt;
+  }
+  return Sibling{highest_dot(), expiry_times().next_expiry_ms(now_ms), Value(), type(),
+                 /*is_register=*/true};
 }
 
 size_t Collection::count_at(uint64_t now_ms) const {

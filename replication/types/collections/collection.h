@@ -11,11 +11,11 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/causal/field_ttl.h"
 #include "replication/causal/state.h"
 #include "replication/pages/element_tree.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
-#include "replication/types/hash/field_expiry_index.h"
 
 namespace kindred::types {
 
@@ -28,6 +28,27 @@ struct PagingLimits {
   pages::PageLimits pages = {};
   /// The size of the parts into which a large string is split (docs/design/types.md).
   uint32_t chunk_bytes = 8192;
+};
+
+/// Maintains the second tree of a paged hash, and holds the totals that the hash's head stores
+/// about it. The tree has one entry, whose value is the name, for each field with an expiry time.
+/// First come the names that have only TTL records, then the retired fields, and then the others by
+/// expiry time. The methods may throw pages::PageFault.
+struct FieldExpiryIndex {
+  uint64_t records = 0;  // The number of TTL records in the hash.
+  uint64_t orphans = 0;  // The number of names that have TTL records but no versions.
+  uint64_t retired = 0;
+  /// The earliest and the latest expiry time of the remaining entries, or 0 if there are none.
+  uint64_t first_ms = 0;
+  uint64_t last_ms = 0;
+
+  /// Returns the number of entries whose removal needs no event.
+  uint64_t leftovers() const { return orphans + retired; }
+  /// Returns the rank of the first entry that has not expired at `now_ms`.
+  [[nodiscard]] size_t first_unexpired(const pages::ElementTree& tree, uint64_t now_ms) const;
+  /// Records that a version or a TTL record of the field was added or removed.
+  void update(std::string_view name, const ResolvedField& before, const ResolvedField& after,
+              pages::ElementTree* tree);
 };
 
 /// A large hash, set, sorted set, list or stream. It holds the same information as a State, but
@@ -87,8 +108,9 @@ class Collection {
   bool has_passed_expiry(uint64_t now_ms) const;
   /// Returns whether the key's TTL has expired all elements.
   bool is_fully_expired(uint64_t now_ms) const;
-  /// Returns whether the key is a hash whose fields have all expired by their own TTLs.
-  bool have_all_fields_expired(uint64_t now_ms) const;
+  /// Returns what collection_of() would, provided that has_passed_expiry() is false and the key is
+  /// not a string.
+  std::optional<Sibling> shown(uint64_t now_ms) const;
   bool has_field_ttls() const { return field_expiries_.records > 0; }
   const FieldExpiryIndex& field_expiries() const { return field_expiries_; }
   /// Returns the number of a hash's fields that have no expiry time.
@@ -129,6 +151,14 @@ class Collection {
   [[nodiscard]] size_t count_at(uint64_t now_ms) const;
   /// Converts the entire collection to a State.
   [[nodiscard]] State full_state() const;
+  /// Returns the version metadata, the TTL markers and all versions and TTL records of the names.
+  /// As with summary(), the result must not be stored or merged.
+  [[nodiscard]] State part_with(std::span<const std::string_view> names) const;
+  /// Returns part_with() the fields that the FieldExpiryIndex lists at consecutive ranks.
+  [[nodiscard]] State expiring_fields(size_t first, size_t count) const;
+  /// Returns a random one of the elements that clients see. There must be one, and it must have a
+  /// name.
+  [[nodiscard]] Sibling random_element(uint64_t now_ms, uint64_t* random_state) const;
 
   /// Applies a delta, with the same result as merge() on the full state. A delta holds the elements
   /// to add, and its context lists the dots of both the added and the removed elements. `locators`

@@ -1,8 +1,15 @@
 #include "replication/types/collections/elements.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
+#include <functional>
+#include <iterator>
+#include <string>
 #include <utility>
 
+#include "replication/base/assert.h"
+#include "replication/pages/page_access.h"
+#include "replication/types/collections/collection.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::types {
@@ -44,7 +51,7 @@ class NameIndex {
   }
 
  private:
-  std::vector<std::pair<std::string_view, size_t>> indexes_;
+  boost::container::small_vector<std::pair<std::string_view, size_t>, kFewNames> indexes_;
 };
 
 /// FNV-1a with a final mixing step.
@@ -81,41 +88,30 @@ Stamp insertion_stamp(const Element& element, const Sibling& stored) {
   return element.position != 0 ? element.position : stored.dot.stamp;
 }
 
-/// Removes all versions of the `count` names. Returns the position that each had, or nullopt if it
-/// did not exist, indexed as by NameIndex::find().
-std::vector<std::optional<Stamp>> remove_versions(State* state, uint8_t type,
-                                                  const NameIndex& names, size_t count,
-                                                  uint64_t now_ms) {
-  const ExpiryTimes expiry(*state);
-  const DataType& codec = data_type(type);
-  std::vector<std::optional<Stamp>> positions(count);
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    if (sibling.type != type) {
-      return false;
-    }
-    const Element element = codec.decode(sibling);
-    const size_t index = names.find(element.name);
-    if (index == NameIndex::kNone) {
-      return false;
-    }
-    if (expiry.is_alive(sibling, now_ms)) {
-      positions[index] = insertion_stamp(element, sibling);
-    }
-    return true;
-  });
-  return positions;
+const pages::ElementTree& tree_of(const Collection& paged, Index which) {
+  return which == Index::kPrimary ? paged.primary() : paged.secondary();
 }
 
-bool records_past_expiry(const Sibling& sibling, const ExpiryTimes& expiry, uint64_t now_ms) {
-  return sibling.type == kTypeExpiryMarker && sibling.expired(now_ms) &&
-         expiry.is_in_effect(sibling);
+std::string sort_key(const DataType& type, Index which, const Sibling& element) {
+  return which == Index::kPrimary ? type.primary_key(element) : type.secondary_key(element);
 }
 
-/// Inserts a TTL marker at the front. The last new entry gets the write id that DPUT returns to the
-/// client, and that entry must be the element.
-Sibling& insert_marker(State* state, uint64_t expiry_ms) {
-  const Sibling marker{{}, expiry_ms, {}, kTypeExpiryMarker, /*is_register=*/true};
-  return *state->siblings.insert(state->siblings.begin(), marker);
+/// Sorts the elements of a packed collection by their keys, and leaves out those that have none.
+std::vector<const Sibling*> sorted_by_key(const DataType& type, Index which,
+                                          const std::vector<Element>& elements) {
+  std::vector<std::pair<std::string, const Sibling*>> keyed;
+  for (const Element& element : elements) {
+    if (std::string key = sort_key(type, which, *element.stored); !key.empty()) {
+      keyed.emplace_back(std::move(key), element.stored);
+    }
+  }
+  std::ranges::sort(keyed);
+  std::vector<const Sibling*> sorted;
+  sorted.reserve(keyed.size());
+  for (const auto& [key, element] : keyed) {
+    sorted.push_back(element);
+  }
+  return sorted;
 }
 
 }  // namespace
@@ -190,38 +186,6 @@ bool holds_collection(const State& state, uint64_t now_ms) {
   });
 }
 
-std::optional<Element> Elements::find(std::string_view name) const {
-  for (size_t i = state_.siblings.size(); i > 0; --i) {
-    const Sibling& sibling = state_.siblings[i - 1];
-    if (is_living(sibling) && element_of(sibling).name == name) {
-      return element_of(sibling);
-    }
-  }
-  return std::nullopt;
-}
-
-std::vector<std::optional<Element>> Elements::find(std::span<const std::string_view> names) const {
-  const NameIndex wanted(names);
-  std::vector<std::optional<Element>> found(names.size());
-  const DataType& codec = data_type(type_);
-  for (size_t i = state_.siblings.size(); i > 0; --i) {
-    const Sibling& sibling = state_.siblings[i - 1];
-    const Element element = codec.decode(sibling);
-    const size_t index = is_living(sibling) ? wanted.find(element.name) : NameIndex::kNone;
-    if (index != NameIndex::kNone && !found[index]) {
-      found[index] = element;
-    }
-  }
-  for (size_t i = 0; i < names.size(); ++i) {
-    found[i] = found[wanted.find(names[i])];
-  }
-  return found;
-}
-
-std::vector<Element> Elements::all() const {
-  return data_type(type_).elements(state_, now_ms_);
-}
-
 std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t now_ms) {
   const DataType& codec = data_type(type);
   const ExpiryTimes expiry(state);
@@ -252,77 +216,332 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
   return elements;
 }
 
-size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
-                       uint64_t now_ms) {
-  const auto positions = remove_versions(state, type, NameIndex(names), names.size(), now_ms);
-  return static_cast<size_t>(
-      std::ranges::count_if(positions, [](const auto& position) { return position.has_value(); }));
+bool ElementRange::has_hidden_versions() const {
+  const Collection* paged = elements_->paged_;
+  return paged != nullptr && index_ == Index::kPrimary && !paged->has_no_hidden_versions();
 }
 
-size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms,
-                    bool keeps_positions) {
-  std::vector<std::string_view> names;
-  names.reserve(elements.size());
+size_t ElementRange::count() const {
+  if (!has_hidden_versions()) {
+    return ranks_.count;
+  }
+  size_t elements = 0;
+  visit([&elements](const Sibling&) {
+    ++elements;
+    return true;
+  });
+  return elements;
+}
+
+size_t ElementRange::versions_below(std::string_view key) const {
+  if (const Collection* paged = elements_->paged_) {
+    const size_t rank = tree_of(*paged, index_).lower_bound(key);
+    return std::clamp(rank, ranks_.first, ranks_.first + ranks_.count) - ranks_.first;
+  }
+  const auto leaf = std::span(elements_->leaf(index_)).subspan(ranks_.first, ranks_.count);
+  const auto found = std::ranges::partition_point(leaf, [&](const Sibling* element) {
+    return sort_key(elements_->type_, index_, *element) < key;
+  });
+  return static_cast<size_t>(found - leaf.begin());
+}
+
+size_t ElementRange::versions_of(size_t wanted, bool from_end) const {
+  if (!has_hidden_versions() || wanted >= ranks_.count) {
+    return std::min(wanted, ranks_.count);
+  }
+  size_t versions = 0;
+  visit_versions(
+      [&](const Sibling&, bool starts) {
+        if (starts && wanted-- == 0) {
+          return false;
+        }
+        ++versions;
+        return true;
+      },
+      from_end);
+  return versions;
+}
+
+ElementRange ElementRange::from(std::string_view key) const {
+  const size_t versions = versions_below(key);
+  return {*elements_, index_, {ranks_.first + versions, ranks_.count - versions}};
+}
+
+ElementRange ElementRange::below(std::string_view key) const {
+  return {*elements_, index_, {ranks_.first, versions_below(key)}};
+}
+
+ElementRange ElementRange::take(size_t wanted, bool from_end) const {
+  const size_t versions = versions_of(wanted, from_end);
+  return {*elements_, index_, {ranks_.first + (from_end ? ranks_.count - versions : 0), versions}};
+}
+
+ElementRange ElementRange::drop(size_t wanted, bool from_end) const {
+  const size_t versions = versions_of(wanted, from_end);
+  return {*elements_, index_, {ranks_.first + (from_end ? 0 : versions), ranks_.count - versions}};
+}
+
+void ElementRange::visit(Visitor visitor, bool from_end) const {
+  if (!from_end || !has_hidden_versions()) {
+    visit_versions([&](const Sibling& version, bool starts) { return !starts || visitor(version); },
+                   from_end);
+    return;
+  }
+  // In descending order, an element's visible version comes last.
+  std::optional<Sibling> previous;
+  bool goes_on = true;
+  visit_versions(
+      [&](const Sibling& version, bool starts) {
+        goes_on = !starts || !previous || visitor(*previous);
+        previous = version;
+        return goes_on;
+      },
+      from_end);
+  if (goes_on && previous) {
+    visitor(*previous);
+  }
+}
+
+void ElementRange::for_each(ElementVisitor visitor, bool from_end) const {
+  const auto decode = [&](const Sibling& element) {
+    visitor(elements_->type_.decode(element));
+    return true;
+  };
+  visit(decode, from_end);
+}
+
+Sibling ElementRange::at(size_t index) const {
+  const size_t rank = ranks_.first + versions_of(index, /*from_end=*/false);
+  KINDRED_ASSERT(rank < ranks_.first + ranks_.count, "An index is below the size of its range.");
+  const Collection* paged = elements_->paged_;
+  return paged != nullptr ? tree_of(*paged, index_).at(rank) : *elements_->leaf(index_)[rank];
+}
+
+void ElementRange::visit_versions(FunctionRef<bool(const Sibling&, bool)> visitor,
+                                  bool from_end) const {
+  const size_t end = ranks_.first + ranks_.count;
+  size_t left = ranks_.count;
+  if (elements_->paged_ == nullptr) {
+    const Elements::Leaf& leaf = elements_->leaf(index_);
+    while (left > 0 && visitor(*leaf[from_end ? ranks_.first + left - 1 : end - left], true)) {
+      --left;
+    }
+    return;
+  }
+  const bool has_hidden = has_hidden_versions();
+  std::optional<Sibling> previous;
+  const auto step = [&](const Sibling& version) {
+    const bool starts = !previous || !elements_->type_.is_same_element(*previous, version);
+    if (has_hidden) {
+      previous = version;
+    }
+    return visitor(version, starts) && --left > 0;
+  };
+  if (const pages::ElementTree& tree = tree_of(*elements_->paged_, index_); !empty()) {
+    from_end ? tree.visit_reverse(end, std::cref(step)) : tree.visit(ranks_.first, std::cref(step));
+  }
+}
+
+Elements::Elements(const State& state, uint8_t type, uint64_t now_ms)
+    : type_(data_type(type)), now_ms_(now_ms), state_(&state) {}
+
+Elements::Elements(const Collection& paged, uint64_t now_ms)
+    : type_(data_type(paged.type())), now_ms_(now_ms), paged_(&paged) {}
+
+const ExpiryTimes& Elements::expiry() const {
+  return expiry_ ? *expiry_ : expiry_.emplace(*state_);
+}
+
+const Elements::Leaf& Elements::leaf(Index which) const {
+  std::optional<Leaf>& sorted = leaves_[static_cast<size_t>(which)];
+  if (!sorted) {
+    sorted = type_.traits().order == which ? type_.sorted(*state_, now_ms_)
+                                           : sorted_by_key(type_, which, all());
+  }
+  return *sorted;
+}
+
+size_t Elements::size() const {
+  if (paged_ != nullptr) {
+    return paged_->count_at(now_ms_);
+  }
+  if (type_.traits().order != Index::kPrimary) {
+    return all().size();
+  }
+  const Leaf& sorted = leaf(Index::kPrimary);
+  const auto end = std::ranges::partition_point(
+      sorted, [this](const Sibling* element) { return type_.is_counted(*element); });
+  return static_cast<size_t>(end - sorted.begin());
+}
+
+size_t Elements::stored_versions() const {
+  return paged_ != nullptr ? paged_->size() : state_->siblings.size();
+}
+
+uint64_t Elements::stored_bytes() const {
+  return paged_ != nullptr ? paged_->value_bytes() : value_bytes(*state_);
+}
+
+bool Elements::has_field_ttls() const {
+  return paged_ != nullptr ? paged_->has_field_ttls() : expiry().has_field_ttls();
+}
+
+std::optional<Element> Elements::find(std::string_view name) const {
+  std::optional<Element> newest;
+  visit_versions(name, [&](const Sibling& version, bool is_alive) {
+    if (is_alive && !newest) {
+      newest = keep(version);
+    }
+  });
+  return newest;
+}
+
+void Elements::visit_versions(std::string_view name,
+                              FunctionRef<void(const Sibling&, bool)> visit) const {
+  if (paged_ != nullptr) {
+    pages::charge_work(0, name.size());
+    boost::container::small_vector<Sibling, 2> versions;
+    ResolvedField field;
+    paged_->visit_versions(name, [&versions, &field](const Sibling& version) {
+      field.add(versions.emplace_back(version));
+    });
+    for (const Sibling& version : versions) {
+      visit(version, field.is_alive(now_ms_) && !is_ttl_record(version));
+    }
+    return;
+  }
+  // Sorting the names costs about as much as this many linear searches.
+  constexpr size_t kLinearLookupsMax = 32;
+  if (lookups_ == 0) {
+    names_.reserve(state_->siblings.size());
+    for (const Sibling& sibling : state_->siblings) {
+      if (sibling.type == type_.tag()) {
+        names_.emplace_back(type_.identity(sibling), &sibling);
+      }
+    }
+  } else if (lookups_ == kLinearLookupsMax) {
+    std::ranges::sort(names_);
+  }
+  auto [first, end] = std::pair(names_.begin(), names_.end());
+  if (lookups_++ >= kLinearLookupsMax) {
+    first = std::partition_point(first, end, [name](auto& one) { return one.first < name; });
+    end = std::find_if(first, end, [name](auto& one) { return one.first != name; });
+  }
+  while (end != first) {
+    // Names often share a prefix, so comparing the last byte first avoids most calls of memcmp().
+    const auto& [other, version] = *--end;
+    if (other.size() == name.size() && (name.empty() || other.back() == name.back()) &&
+        other == name) {
+      visit(*version, expiry().is_alive(*version, now_ms_));
+    }
+  }
+}
+
+ElementRange Elements::index(Index which) const {
+  return {
+      *this, which, {0, paged_ != nullptr ? tree_of(*paged_, which).size() : leaf(which).size()}};
+}
+
+Element Elements::keep(const Sibling& element) const {
+  return type_.decode(paged_ != nullptr ? kept_.emplace_front(element) : element);
+}
+
+void Elements::visit(ElementVisitor visitor) const {
+  if (const std::optional<Index> order = type_.traits().order) {
+    return index(*order).for_each(visitor);
+  }
+  // Clients of Redis expect a compact collection in the order of insertion, which only the full
+  // state has.
+  if (paged_ != nullptr && paged_->count() > kCompactElementsMax && !paged_->has_field_ttls() &&
+      paged_->has_no_hidden_versions()) {
+    pages::charge_work(paged_->count(), paged_->value_bytes());
+    return index(Index::kPrimary).for_each(visitor);
+  }
+  std::ranges::for_each(type_.ordered_elements(state(), now_ms_), visitor);
+}
+
+std::vector<Element> Elements::all() const {
+  return type_.elements(state(), now_ms_);
+}
+
+const State& Elements::state() const {
+  if (state_ != nullptr) {
+    return *state_;
+  }
+  // If most fields of a hash have expired, its expiry index leads to the others more cheaply.
+  const size_t alive = size();
+  const bool is_sparse = alive < paged_->count() / 4 && paged_->persistent_fields() == 0;
+  state_ = &loaded_.emplace(is_sparse
+                                ? paged_->expiring_fields(paged_->secondary().size() - alive, alive)
+                                : paged_->full_state());
+  return *state_;
+}
+
+size_t ElementEditor::put(std::span<const Element> elements) {
+  boost::container::small_vector<std::string_view, kFewNames> names;
   for (const Element& element : elements) {
     names.push_back(element.name);
   }
-  const NameIndex indexes(names);
-  const auto positions = remove_versions(state, type, indexes, names.size(), now_ms);
-  std::vector<bool> is_written(names.size());
-  size_t added = 0;
+  const NameIndex indexes({names.data(), names.size()});
+  boost::container::small_vector<bool, kFewNames> is_written(names.size());
+  size_t new_names = 0;
   for (const std::string_view name : names) {
-    if (const size_t last = indexes.find(name); !is_written[last]) {
-      is_written[last] = true;
-      added += positions[last] ? 0 : 1;
-      const Stamp position = keeps_positions ? positions[last].value_or(0) : 0;
-      state->siblings.push_back(new_element(type, {name, elements[last].value, position}));
+    if (const size_t last = indexes.find(name); !std::exchange(is_written[last], true)) {
+      const Sibling* old = erase_versions(name);
+      new_names += old == nullptr ? 1 : 0;
+      add(new_element(type().tag(),
+                      {name, elements[last].value, old == nullptr ? 0 : inherited_position(*old)}));
     }
   }
-  return added;
+  return new_names;
 }
 
-void remove_contents(State* state, uint64_t now_ms) {
-  const ExpiryTimes expiry(*state);
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    return !records_past_expiry(sibling, expiry, now_ms);
-  });
-}
-
-void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers) {
-  const ExpiryTimes expiry(*state);
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    const uint64_t at_ms = expiry.key_expiry_ms(sibling);
-    return sibling.type == kTypeExpiryMarker
-               ? !keeps_markers && sibling.expire_at_ms != 0 &&
-                     (sibling.expired(now_ms) || !expiry.is_in_effect(sibling))
-               : sibling.type != kTypeString && at_ms != 0 && at_ms <= now_ms;
-  });
-}
-
-void drop_elements(State* state) {
-  erase_siblings(*state, [](const Sibling& sibling) { return sibling.type != kTypeString; });
-}
-
-void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
-  // A cancelled marker would take effect again if it outlived the marker that cancelled it.
-  const ExpiryTimes expiry(*state);
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    return sibling.type == kTypeExpiryMarker && !records_past_expiry(sibling, expiry, now_ms);
-  });
-  if (expiry_ms != 0) {
-    insert_marker(state, expiry_ms);
+void ElementEditor::erase(const Sibling& element) {
+  erase_version(element);
+  if (paged() == nullptr || has_field_ttls()) {
+    if (const std::string_view identity = type().identity(element);
+        type().traits().has_names || !identity.empty()) {
+      erase(identity);
+    }
+  } else if (!paged()->has_no_hidden_versions()) {
+    paged()->primary().visit_key(type().primary_key(element), [&](const Sibling& other) {
+      if (type().is_same_element(element, other)) {
+        erase_version(other);
+      }
+      return true;
+    });
   }
 }
 
-void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
-  const Stamp last_expiry = stamp_at_ms(ExpiryTimes(*state).last_passed_expiry_ms(now_ms));
-  set_collection_expiry(state, 0, now_ms);
-  insert_marker(state, expiry_ms).ttl_stamp = std::max<Stamp>(last_expiry, 1);
+void ElementEditor::erase(const ElementRange& range) {
+  range.visit([this](const Sibling& element) {
+    erase(element);
+    return true;
+  });
 }
 
-void end_collection_expiry(State* state, uint64_t now_ms) {
-  set_collection_expiry(state, 0, now_ms);
-  insert_marker(state, 0);
+const Sibling* ElementEditor::erase_versions(std::string_view name) {
+  const Sibling* newest = nullptr;
+  visit_versions(name, [&](const Sibling& version, bool is_alive) {
+    const auto [entry, is_new] = removed_.emplace(version.dot, version);
+    if (is_new && is_alive && newest == nullptr) {
+      newest = &entry->second;
+    }
+  });
+  return newest;
+}
+
+Stamp ElementEditor::inherited_position(const Sibling& element) const {
+  // Up to half of the versions may be TTL records, so halving gives a lower bound on the elements.
+  const size_t size_max = type().traits().ordered_elements_max;
+  return size_max != 0 && stored_versions() / 2 <= size_max
+             ? insertion_stamp(type().decode(element), element)
+             : 0;
+}
+
+void ElementEditor::discard() {
+  removed_.clear();
+  added_.clear();
 }
 
 }  // namespace kindred::types

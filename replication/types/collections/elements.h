@@ -2,26 +2,28 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <forward_list>
+#include <map>
 #include <optional>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "replication/base/function_ref.h"
+#include "replication/causal/element_bytes.h"
 #include "replication/causal/state.h"
+#include "replication/types/integers.h"
 
 namespace kindred::types {
 
-/// One element of a collection: a hash field and its value, a sorted set member and its score, or a
-/// set or list element with an empty value. The views point into the Sibling object that stores the
-/// element.
-struct Element {
-  std::string_view name;
-  std::string_view value;
-  /// The timestamp of the write that first added a hash field or set member, which orders small
-  /// collections. It is stored only with an element that has been overwritten. For other elements
-  /// it is 0, until newest_elements() takes it from the dot.
-  Stamp position = 0;
-};
+class Collection;
+class DataType;
+class Elements;
+
+using Element = NamedElement;
+/// Receives an element, whose views are valid only during the call.
+using ElementVisitor = FunctionRef<void(const Element&)>;
 
 /// Returns the hash that orders an element in HSCAN, SSCAN and ZSCAN. It has 52 bits, because some
 /// clients store cursors as doubles.
@@ -47,60 +49,162 @@ struct Element {
 [[nodiscard]] std::vector<Element> newest_elements(const State& state, uint8_t type,
                                                    uint64_t now_ms);
 
-/// Reads a key's live elements of one type. If a name has concurrent versions, the newest wins.
-/// Operations take O(N log N) even for adversarial names.
-class Elements {
- public:
-  /// `state` must outlive this object.
-  Elements(const State& state, uint8_t type, uint64_t now_ms)
-      : state_(state), type_(type), now_ms_(now_ms), expiry_(state) {}
+/// The two orders of a collection. See DataType::primary_key() and DataType::secondary_key().
+enum class Index : uint8_t { kPrimary, kSecondary };
 
-  [[nodiscard]] std::optional<Element> find(std::string_view name) const;
-  /// Looks up several names and returns the results in the same order.
-  [[nodiscard]] std::vector<std::optional<Element>> find(
-      std::span<const std::string_view> names) const;
-  /// Returns one element per name or, for a list, all elements in list order.
-  [[nodiscard]] std::vector<Element> all() const;
-  [[nodiscard]] size_t size() const { return all().size(); }
+/// Consecutive elements of an index, without the versions that a newer concurrent version hides. It
+/// suits indexes in which all elements have different keys. A search takes O(log N), but counting
+/// needs a scan if has_hidden_versions(). The object must not outlive its Elements.
+class ElementRange {
+ public:
+  /// Receives one element, which is valid only during the call, and returns false to stop.
+  using Visitor = FunctionRef<bool(const Sibling&)>;
+
+  bool empty() const { return ranks_.count == 0; }
+  [[nodiscard]] size_t count() const;
+  bool has_hidden_versions() const;
+
+  /// These return the part whose keys are not below `key`, or are below it.
+  [[nodiscard]] ElementRange from(std::string_view key) const;
+  [[nodiscard]] ElementRange below(std::string_view key) const;
+  /// These keep or leave out up to `wanted` elements at the start of the range, or at its end.
+  [[nodiscard]] ElementRange take(size_t wanted, bool from_end = false) const;
+  [[nodiscard]] ElementRange drop(size_t wanted, bool from_end = false) const;
+
+  void visit(Visitor visitor, bool from_end = false) const;
+  /// Visits all elements, decoded.
+  void for_each(ElementVisitor visitor, bool from_end = false) const;
+  /// Returns the element at an index below count().
+  [[nodiscard]] Sibling at(size_t index) const;
 
  private:
-  bool is_living(const Sibling& sibling) const {
-    return sibling.type == type_ && expiry_.is_alive(sibling, now_ms_);
-  }
+  friend class Elements;
 
-  const State& state_;
-  uint8_t type_;
-  uint64_t now_ms_;
-  ExpiryTimes expiry_;
+  ElementRange(const Elements& elements, Index index, IndexRange ranks)
+      : elements_(&elements), index_(index), ranks_(ranks) {}
+
+  /// Returns how many versions in the range have a key below `key`.
+  size_t versions_below(std::string_view key) const;
+  /// Returns how many versions the first or the last `wanted` elements have.
+  size_t versions_of(size_t wanted, bool from_end) const;
+  /// Like visit(), but includes the hidden versions, and reports which version starts an element.
+  void visit_versions(FunctionRef<bool(const Sibling&, bool starts)> visitor, bool from_end) const;
+
+  const Elements* elements_;
+  Index index_;
+  IndexRange ranks_;  // They include hidden versions, and never separate those of one element.
 };
 
-// The following functions modify a key's state. The caller assigns dots (unique write ids) to the
-// new elements afterwards.
+/// The live elements of a key, which is the one interface to collections of any size. If a name has
+/// concurrent versions, the newest wins. A paged collection has two trees. A packed one acts as a
+/// single leaf, which is sorted when a command first needs an order, so that operations take
+/// O(N log N) even for adversarial names.
+///
+/// The state or collection must outlive the object, and must not change meanwhile. The methods may
+/// throw pages::PageFault. Elements that they return are valid for as long as the object.
+class Elements {
+ public:
+  Elements(const State& state, uint8_t type, uint64_t now_ms);
+  /// The collection's expiry time must not have passed.
+  Elements(const Collection& paged, uint64_t now_ms);
+  Elements(const Elements&) = delete;
+  Elements& operator=(const Elements&) = delete;
 
-/// Writes the elements and returns how many are new. If a name is repeated, the last value wins.
-/// With `keeps_positions`, an element inherits the position of the one that it overwrites.
-size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms,
-                    bool keeps_positions = false);
-/// Removes the named elements and returns how many existed. Expired versions are removed too,
-/// because a TTL change that has yet to arrive could revive them.
-size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
-                       uint64_t now_ms);
-/// Implements DEL. Only the TTL markers that record a past expiry stay, because other replicas may
-/// hold more expired elements, which would reappear without them.
-void remove_contents(State* state, uint64_t now_ms);
-/// Removes expired elements and, without `keeps_markers`, the TTL markers that expired them.
-void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers = false);
-/// Removes all collection elements and TTL markers, keeping only string versions.
-void drop_elements(State* state);
-/// Sets a collection's expiry time to `expiry_ms`, or removes its TTL if that is 0. The time is
-/// stored in a TTL marker, a special entry alongside the elements.
-void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
-/// Like set_collection_expiry(), but the new marker also cancels the older TTL changes that this
-/// replica has not seen, even if they have run out (docs/design/types.md).
-void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
+  const DataType& type() const { return type_; }
+  /// Returns the size that clients see, as in HLEN or XLEN.
+  [[nodiscard]] size_t size() const;
+  /// These totals include hidden and expired versions, TTL records and markers.
+  [[nodiscard]] size_t stored_versions() const;
+  [[nodiscard]] uint64_t stored_bytes() const;
+  [[nodiscard]] bool has_field_ttls() const;
 
-/// Removes the TTL of a collection that has ceased to exist. It leaves a marker, so that an older
-/// EXPIRE that this replica has not seen does not apply to the key's next collection.
-void end_collection_expiry(State* state, uint64_t now_ms);
+  [[nodiscard]] std::optional<Element> find(std::string_view name) const;
+  /// Visits all versions and TTL records of a name, the newest first, even if they have expired.
+  /// `visit` must not look up names itself.
+  void visit_versions(std::string_view name,
+                      FunctionRef<void(const Sibling&, bool is_alive)> visit) const;
+  [[nodiscard]] ElementRange index(Index which) const;
+  /// Decodes an element that a visitor has received, so that it remains valid after the call.
+  [[nodiscard]] Element keep(const Sibling& element) const;
+
+  /// Visits all elements, in the order of Redis if the collection is small.
+  void visit(ElementVisitor visitor) const;
+  /// Returns one element per name or, for a list, all elements in list order.
+  [[nodiscard]] std::vector<Element> all() const;
+  /// Returns a state with at least the live elements. For a paged collection this takes O(N).
+  [[nodiscard]] const State& state() const;
+  /// Returns null for a packed collection. Only shortcuts that avoid state() need to ask.
+  const Collection* paged() const { return paged_; }
+
+ private:
+  friend class ElementRange;
+  using Leaf = std::vector<const Sibling*>;
+
+  const ExpiryTimes& expiry() const;
+  const Leaf& leaf(Index which) const;
+
+  const DataType& type_;
+  const uint64_t now_ms_;
+  const Collection* const paged_ = nullptr;
+  mutable const State* state_ = nullptr;
+
+  // For a paged collection: what has been read from its pages.
+  mutable std::optional<State> loaded_;
+  mutable std::forward_list<Sibling> kept_;
+
+  // For a packed collection: its indexes, each of which is built at its first use.
+  mutable std::optional<ExpiryTimes> expiry_;
+  mutable std::optional<Leaf> leaves_[2];
+  /// All versions with their DataType::identity(). After many lookups they are sorted.
+  mutable std::vector<std::pair<std::string_view, const Sibling*>> names_;
+  mutable size_t lookups_ = 0;
+};
+
+/// Collects the changes that a command makes to a collection. The inherited methods continue to
+/// show the elements as they were before. StagedKey applies the changes, and assigns dots (unique
+/// write ids) to the new elements in the order in which they were added.
+class ElementEditor : public Elements {
+ public:
+  using Elements::Elements;
+
+  /// Adds an encoded element or TTL record, without removing anything.
+  void add(Sibling element) { added_.push_back(std::move(element)); }
+  /// Writes the elements and returns how many are new. If a name is repeated, the last value wins.
+  size_t put(std::span<const Element> elements);
+
+  /// Removes one version or TTL record. Returns false if the command has already removed it.
+  bool erase_version(const Sibling& version) {
+    return removed_.emplace(version.dot, version).second;
+  }
+  /// Removes an element that was found in an index. Its hidden versions are removed too, so that
+  /// they do not reappear.
+  void erase(const Sibling& element);
+  void erase(const ElementRange& range);
+  /// Removes a name, and returns whether it existed and had not been removed yet. Expired versions
+  /// are removed too, because a TTL change that has yet to arrive could revive them.
+  bool erase(std::string_view name) { return erase_versions(name) != nullptr; }
+
+  /// Returns the position that a new version of the element must store to keep its place in the
+  /// order of insertion, or 0 if the collection does not keep that order.
+  [[nodiscard]] Stamp inherited_position(const Sibling& element) const;
+
+  const std::map<Dot, Sibling>& removed() const { return removed_; }
+  Siblings& added() { return added_; }
+  /// Forgets all changes.
+  void discard();
+
+  // StagedKey sets these before the edit.
+  bool is_new_key = false;  // True if clients do not see the key.
+  bool is_partial = false;  // True if the state was read from less than a quorum.
+  /// If not 0, the write also gives the collection this expiry time.
+  uint64_t expire_at_ms = 0;
+
+ private:
+  /// Returns the newest live version that it has removed, or null.
+  const Sibling* erase_versions(std::string_view name);
+
+  std::map<Dot, Sibling> removed_;
+  Siblings added_;
+};
 
 }  // namespace kindred::types

@@ -1,13 +1,14 @@
 #include "replication/types/collections/named_elements.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
+#include <set>
 #include <utility>
 
 #include "replication/base/bytes.h"
 #include "replication/ports/large_ports.h"
-#include "replication/types/collections/collection_subset.h"
-#include "replication/types/collections/collection_type.h"
-#include "replication/types/outcomes.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/data_type.h"
 
 namespace kindred::types {
 namespace {
@@ -55,10 +56,20 @@ class SplitMix64 {
 };
 
 /// Picks up to `wanted` distinct elements at random. They are in order if it returns them all.
-std::vector<Element> pick_distinct(uint8_t type, const State& state, uint64_t now_ms, size_t wanted,
+std::vector<Element> pick_distinct(const Elements& elements, uint64_t now_ms, size_t wanted,
                                    uint64_t seed) {
-  std::vector<Element> all = wanted > 1 ? data_type(type).ordered_elements(state, now_ms)
-                                        : data_type(type).elements(state, now_ms);
+  std::vector<Element> all;
+  // Sampling would take long to find the last few elements of a large share.
+  if (elements.paged() != nullptr && wanted <= elements.size() / 2) {
+    for (std::set<Dot> picked; all.size() < wanted;) {
+      const Sibling element = elements.paged()->random_element(now_ms, &seed);
+      if (picked.insert(element.dot).second) {
+        all.push_back(elements.keep(element));
+      }
+    }
+    return all;
+  }
+  all = wanted > 1 ? elements.type().ordered_elements(elements.state(), now_ms) : elements.all();
   SplitMix64 generator(seed);
   const size_t count = std::min(all.size(), wanted);
   for (size_t i = 0; i < count && count < all.size(); ++i) {
@@ -77,7 +88,7 @@ bool pick_indexed(const Collection& all, uint64_t now_ms, uint64_t wanted, uint6
     if (wanted > all.count() || bytes > all.value_bytes()) {
       return false;
     }
-    picked.push_back(random_element(all, now_ms, &seed));
+    picked.push_back(all.random_element(now_ms, &seed));
   }
   for (const Sibling& element : picked) {
     visit(element_of(element));
@@ -146,98 +157,87 @@ uint64_t scan_indexed(const Collection& all, uint64_t now_ms, uint64_t cursor, s
   return next_cursor;
 }
 
-/// Returns the position of the named element, or 0 if there is none.
-Stamp position_of_name(const std::vector<Element>& all, std::string_view name) {
-  const auto found = std::ranges::find(all, name, &Element::name);
-  return found != all.end() ? found->position : 0;
+/// Returns false if the size of a paged collection rules out Redis's compact encodings.
+bool may_be_compact(const Collection& all) {
+  constexpr size_t kStoredBytesMax = kPositionFieldBytes + 1 + 2 * kListpackItemBytesMax;
+  return all.value_bytes() <= kListpackBytesMax ||
+         (all.count() <= kCompactElementsMax && all.value_bytes() <= all.size() * kStoredBytesMax);
 }
 
-bool replace_seen_versions(Key& key, uint8_t type, const Element& element, bool puts, State* state,
+/// Returns false if a paged collection is certainly too large for a scan to ignore COUNT.
+bool may_be_one_scan_page(const Collection& all) {
+  return all.count() <= kPackedElementsMax ||
+         (all.count() <= kCompactElementsMax && may_be_compact(all));
+}
+
+/// Returns whether an element that is known to have the editor's type remains after the edit.
+bool keeps_typed_element(const ElementEditor& editor) {
+  return editor.paged() != nullptr ||
+         std::ranges::any_of(editor.state().siblings, [&editor](const Sibling& one) {
+           return one.is_register && one.type == editor.type().tag() &&
+                  !editor.removed().contains(one.dot);
+         });
+}
+
+bool replace_seen_versions(Key& key, Element element, bool puts, ElementEditor& editor,
                            const MutationLimits& limits) {
-  const std::string_view name = element.name;
-  const uint64_t now_ms = key.now_ms();
-  const ExpiryTimes expiry(*state);
-  const auto is_version = [&](const Sibling& sibling) {
-    return sibling.type == type && element_of(sibling).name == name &&
-           expiry.is_alive(sibling, now_ms);
-  };
-  const auto is_replaced = [&](const Sibling& sibling) {
-    return is_version(sibling) && key.client_context().covered.covers(sibling.dot);
-  };
-  auto& siblings = state->siblings;
-  const bool replaces = std::ranges::any_of(siblings, is_replaced);
+  size_t versions = 0;
+  bool replaces = false;
+  ResolvedField field;
+  editor.visit_versions(element.name, [&](const Sibling& version, bool is_alive) {
+    field.add(version);
+    if (is_alive && versions++ == 0) {
+      element.position = editor.inherited_position(version);
+    }
+    if (is_alive && key.client_context().covered.covers(version.dot)) {
+      editor.erase_version(version);
+      replaces = true;
+    }
+  });
+  if (!puts) {
+    return replaces;
+  }
   // Merging replicas can leave a field with more concurrent versions than the limit, so reject only
   // writes that would add yet another.
-  const auto versions = static_cast<size_t>(std::ranges::count_if(siblings, is_version));
-  if (puts && !replaces && versions >= limits.siblings_max) {
+  if (!replaces && versions >= limits.siblings_max) {
     key.fail(sibling_error(OutcomeCode::kTooManySiblings, limits.siblings_max, versions + 1));
     return false;
   }
-  if (puts && !has_room_for(key, type, {&element, 1}, *state, limits)) {
+  if (!has_room_for(key, {&element, 1}, editor, limits)) {
     return false;
   }
-  const Stamp position = puts && keeps_order(type, *state, limits)
-                             ? position_of_name(data_type(type).elements(*state, now_ms), name)
-                             : 0;
   // A new version has no TTL, so expired versions of the field would reappear beside it.
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    const uint64_t at_ms = puts ? expiry.field_expiry_ms(sibling) : 0;
-    return is_replaced(sibling) ||
-           (at_ms != 0 && at_ms <= now_ms && field_name_of(sibling) == name);
+  editor.visit_versions(element.name, [&](const Sibling& version, bool) {
+    if (is_ttl_record(version) || !field.is_alive(key.now_ms())) {
+      editor.erase_version(version);
+    }
   });
-  if (puts) {
-    const bool knows_type =
-        !limits.is_hint || std::ranges::any_of(siblings, [&](const Sibling& one) {
-          return one.is_register && one.type == type;
-        });
-    state->siblings.push_back(new_element(type, {name, element.value, position}));
-    state->siblings.back().is_register = knows_type;  // See resolve_key_conflicts().
-  }
-  return puts || replaces;
+  Sibling written = new_element(editor.type().tag(), element);
+  // See resolve_key_conflicts().
+  written.is_register = !limits.is_hint || keeps_typed_element(editor);
+  editor.add(std::move(written));
+  return true;
 }
 
 }  // namespace
 
-size_t NamedElements::size() {
-  if (const Collection* all = key_.indexes(type_)) {
-    return all->count_at(key_.now_ms());
-  }
-  return data_type(type_).count(key_.read(type_, kSelectAll).state(), key_.now_ms());
-}
-
-void NamedElements::visit(ElementVisitor visit) {
-  const DataType& type = data_type(type_);
-  if (const Collection* all = key_.indexes(type_);
-      all != nullptr && type.visit_indexed(*all, visit)) {
-    return;
-  }
-  const KeyPart part =
-      key_.read(type_, [](CollectionSubset& some) { return some.add_all_alive(); });
-  for (const Element& element : type.ordered_elements(part.state(), key_.now_ms())) {
-    visit(element);
-  }
-}
-
 void NamedElements::find(Names names, FunctionRef<void(std::optional<std::string_view>)> visit) {
-  const KeyPart part =
-      key_.read(type_, [&](CollectionSubset& some) { return some.add_names(names); });
-  const auto results = Elements(part.state(), type_, key_.now_ms()).find(names);
+  const Elements elements = key_.read(type_);
+  boost::container::small_vector<std::optional<std::string_view>, 4> values;
   ReplySize size;
-  for (const auto& found : results) {
+  for (const std::string_view name : names) {
+    const std::optional<Element> found = elements.find(name);
+    values.push_back(found ? std::optional(found->value) : std::nullopt);
     size.add(found ? found->value.size() : 0);
   }
   if (size.admit(key_)) {
-    for (const auto& found : results) {
-      visit(found ? std::optional(found->value) : std::nullopt);
-    }
+    std::ranges::for_each(values, visit);
   }
 }
 
 std::optional<size_t> NamedElements::value_size(std::string_view name) {
-  const KeyPart part = key_.read(type_, [&](CollectionSubset& some) {
-    return some.add_names({&name, 1});
-  });
-  const auto found = Elements(part.state(), type_, key_.now_ms()).find(name);
+  const Elements elements = key_.read(type_);
+  const std::optional<Element> found = elements.find(name);
   return found ? std::optional(found->value.size()) : std::nullopt;
 }
 
@@ -245,31 +245,27 @@ void NamedElements::pick(int64_t count, uint64_t seed, ElementVisitor visit) {
   const uint64_t now_ms = key_.now_ms();
   const uint64_t wanted =
       count < 0 ? 0 - static_cast<uint64_t>(count) : static_cast<uint64_t>(count);
-  const Collection* all = key_.indexes(type_);
-  if (!key_.holds(type_) ||
-      (count < 0 && all != nullptr && pick_indexed(*all, now_ms, wanted, seed, visit))) {
-    return;
-  }
-  const KeyPart part =
-      key_.read(type_, [&](CollectionSubset& some) { return some.add_random(count, seed); });
+  const Elements elements = key_.read(type_);
   if (count >= 0) {
-    std::ranges::for_each(pick_distinct(type_, part.state(), now_ms, wanted, seed), visit);
-  } else if (const auto elements = data_type(type_).elements(part.state(), now_ms);
-             !elements.empty()) {
-    pick_repeatedly(key_, elements, wanted, seed, visit);
+    std::ranges::for_each(pick_distinct(elements, now_ms, wanted, seed), visit);
+  } else if (elements.paged() == nullptr ||
+             !pick_indexed(*elements.paged(), now_ms, wanted, seed, visit)) {
+    if (const std::vector<Element> all = elements.all(); !all.empty()) {
+      pick_repeatedly(key_, all, wanted, seed, visit);
+    }
   }
 }
 
 uint64_t NamedElements::scan(uint64_t cursor, size_t count, ElementVisitor visit) {
   const uint64_t now_ms = key_.now_ms();
-  if (const Collection* all = key_.indexes(type_); all != nullptr && !may_be_one_scan_page(*all)) {
+  const Elements elements = key_.read(type_);
+  if (const Collection* all = elements.paged(); all != nullptr && !may_be_one_scan_page(*all)) {
     return scan_indexed(*all, now_ms, cursor, count, visit);
   }
-  const DataType& type = data_type(type_);
-  const KeyPart part = key_.read(type_, kSelectAll);
-  const std::vector<Element> all = type.ordered_elements(part.state(), now_ms);
+  const DataType& type = elements.type();
+  const std::vector<Element> all = type.ordered_elements(elements.state(), now_ms);
   if (all.size() > kPackedElementsMax &&
-      type.object_encoding(part.state(), now_ms) == type.traits().encoding) {
+      type.object_encoding(elements.state(), now_ms) == type.traits().encoding) {
     return scan_page(all, cursor, count, visit);
   }
   for (const Element& element : all) {
@@ -282,36 +278,37 @@ uint64_t NamedElements::scan(uint64_t cursor, size_t count, ElementVisitor visit
 
 size_t NamedElements::put(std::span<const Element> elements) {
   size_t added = 0;
-  key_.write({type_, [&](CollectionSubset& some) { return some.add_names_of(elements); },
-              [&](State* state, const MutationLimits& limits) {
-                if (!has_room_for(key_, type_, elements, *state, limits)) {
-                  return false;
-                }
-                added = put_elements(state, type_, elements, key_.now_ms(),
-                                     keeps_order(type_, *state, limits));
-                return true;
-              }});
+  key_.write(type_, [&](ElementEditor& editor, const MutationLimits& limits) {
+    if (!has_room_for(key_, elements, editor, limits)) {
+      return false;
+    }
+    added = editor.put(elements);
+    return true;
+  });
   return added;
 }
 
 size_t NamedElements::remove(Names names) {
   size_t removed = 0;
-  key_.write({type_, [&](CollectionSubset& some) { return some.add_names(names); },
-              [&](State* state, const MutationLimits&) {
-                removed = remove_elements(state, type_, names, key_.now_ms());
-                return removed > 0;
-              }});
+  key_.write(type_, [&](ElementEditor& editor, const MutationLimits&) {
+    for (const std::string_view name : names) {
+      removed += editor.erase(name) ? 1 : 0;
+    }
+    return removed > 0;
+  });
   return removed;
 }
 
 bool NamedElements::take_random(int64_t count, uint64_t seed, ElementVisitor visit) {
-  return key_.write({type_, [&](CollectionSubset& some) { return some.add_random(count, seed); },
-                     [&](State* state, const MutationLimits&) {
-                       const std::vector<Element> taken = pick_distinct(
-                           type_, *state, key_.now_ms(), static_cast<size_t>(count), seed);
-                       take_elements(type_, taken, visit, state, key_.now_ms());
-                       return !taken.empty();
-                     }});
+  return key_.write(type_, [&](ElementEditor& editor, const MutationLimits&) {
+    const std::vector<Element> taken =
+        pick_distinct(editor, key_.now_ms(), static_cast<size_t>(count), seed);
+    for (const Element& element : taken) {
+      visit(element);
+      editor.erase(*element.stored);
+    }
+    return !taken.empty();
+  });
 }
 
 void replace_versions(Key& key, std::string_view name, std::optional<std::string_view> value) {
@@ -321,26 +318,14 @@ void replace_versions(Key& key, std::string_view name, std::optional<std::string
   key.fail(!traits.has_fields ? OutcomeCode::kWrongType
            : value            ? data_type(type).parse_value(&parsed)
                               : OutcomeCode::kOk);
-  key.write(
-      {type,
-       [&](CollectionSubset& some) {
-         return some.add_names({&name, 1});
-       },
-       [&](State* state, const MutationLimits& limits) {
-         return replace_seen_versions(key, type, {name, parsed}, value.has_value(), state, limits);
-       }});
+  key.write(type, [&](ElementEditor& editor, const MutationLimits& limits) {
+    return replace_seen_versions(key, {name, parsed}, value.has_value(), editor, limits);
+  });
 }
 
-bool keeps_order(uint8_t type, const State& state, const MutationLimits& limits) {
-  // Up to half of the entries may be field TTLs, so halving gives a lower bound on the elements.
-  const size_t size = (limits.omitted.siblings + state.siblings.size()) / 2;
-  const size_t size_max = data_type(type).traits().ordered_elements_max;
-  return size_max != 0 && size <= size_max;
-}
-
-bool has_room_for(Key& key, uint8_t type, std::span<const Element> added, const State& state,
+bool has_room_for(Key& key, std::span<const Element> added, const Elements& elements,
                   const MutationLimits& limits) {
-  size_t bytes = limits.omitted.bytes + value_bytes(state);
+  uint64_t bytes = elements.stored_bytes();
   for (const Element& element : added) {
     bytes += element.name.size() + element.value.size();
   }
@@ -348,32 +333,31 @@ bool has_room_for(Key& key, uint8_t type, std::span<const Element> added, const 
     key.fail(OutcomeCode::kTooLong);
     return false;
   }
-  const size_t size_max = data_type(type).traits().elements_max;
-  if (limits.omitted.count + state.siblings.size() + added.size() <= size_max) {
+  const size_t size_max = elements.type().traits().elements_max;
+  const Collection* paged = elements.paged();
+  if ((paged != nullptr ? paged->count() : elements.stored_versions()) + added.size() <= size_max) {
     return true;
   }
-  // That estimate assumed that every element is new, so count exactly on a copy. A collection can
-  // already be above the limit if both sides of a network partition added to it. Writes that do not
-  // make it larger are still allowed.
-  State changed = state;
-  if (put_elements(&changed, type, added, key.now_ms()) > 0 &&
-      Elements(changed, type, key.now_ms()).size() + limits.omitted.count > size_max) {
+  // That estimate assumed that every element is new, so count exactly. A collection can already be
+  // above the limit if both sides of a network partition added to it. Writes that do not make it
+  // larger are still allowed.
+  std::set<std::string_view> new_names;
+  for (const Element& element : added) {
+    if (!elements.find(element.name)) {
+      new_names.insert(element.name);
+    }
+  }
+  if (!new_names.empty() && elements.size() + new_names.size() > size_max) {
     key.fail(OutcomeCode::kTooManyElements);
     return false;
   }
   return true;
 }
 
-void take_elements(uint8_t type, std::span<const Element> taken, ElementVisitor visit, State* state,
-                   uint64_t now_ms) {
-  std::vector<std::string> names;  // Copy the names, because removing the elements frees them.
-  names.reserve(taken.size());
-  for (const Element& element : taken) {
-    visit(element);
-    names.emplace_back(element.name);
-  }
-  const std::vector<std::string_view> views(names.begin(), names.end());
-  remove_elements(state, type, views, now_ms);
+std::string_view encoding_of(const Elements& elements, uint64_t now_ms) {
+  return elements.paged() != nullptr && !may_be_compact(*elements.paged())
+             ? elements.type().traits().encoding
+             : elements.type().object_encoding(elements.state(), now_ms);
 }
 
 }  // namespace kindred::types

@@ -4,6 +4,7 @@
 #include <span>
 #include <string_view>
 
+#include "replication/types/collections/elements.h"
 #include "replication/types/key.h"
 
 namespace kindred::types {
@@ -15,9 +16,9 @@ class NamedElements {
   NamedElements(Key& key, uint8_t type) : key_(key), type_(type) {}
 
   /// Returns the size that clients see. Like visit(), it serves lists and streams too.
-  size_t size();
+  size_t size() { return key_.read(type_).size(); }
   /// Visits all elements, in the order of Redis if the collection is small.
-  void visit(ElementVisitor visit);
+  void visit(ElementVisitor visitor) { key_.read(type_).visit(visitor); }
   /// Passes the value of each name to `visit`, or nullopt if it is missing. A member of a set has
   /// an empty value.
   void find(Names names, FunctionRef<void(std::optional<std::string_view>)> visit);
@@ -44,15 +45,15 @@ class NamedElements {
 /// fields. It replaces the versions of the field that the client has seen.
 void replace_versions(Key& key, std::string_view name, std::optional<std::string_view> value);
 
-// Helpers for the edits of the derived classes.
-
-/// Returns whether a write to `state` should keep the positions of the elements that it overwrites.
-[[nodiscard]] bool keeps_order(uint8_t type, const State& state, const MutationLimits& limits);
 /// Fails the key and returns false if the elements would exceed its element or byte limit.
-[[nodiscard]] bool has_room_for(Key& key, uint8_t type, std::span<const Element> added,
-                                const State& state, const MutationLimits& limits);
-/// Visits and removes the elements in `taken`, which may point into `state`.
-void take_elements(uint8_t type, std::span<const Element> taken, ElementVisitor visit, State* state,
-                   uint64_t now_ms);
+[[nodiscard]] bool has_room_for(Key& key, std::span<const Element> added, const Elements& elements,
+                                const MutationLimits& limits);
+
+/// Returns the OBJECT ENCODING of a collection.
+[[nodiscard]] std::string_view encoding_of(const Elements& elements, uint64_t now_ms);
+
+/// Takes a small set's members in insertion order, and puts them in the order that Redis returns.
+/// Redis keeps a set sorted for as long as it has only integers, and appends any later members.
+void sort_leading_integers(std::span<Element> members);
 
 }  // namespace kindred::types

@@ -68,7 +68,7 @@ uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
 }
 
 uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {
-  return read.is_answered ? static_cast<uint64_t>(read.integer)
+  return read.is_abridged ? static_cast<uint64_t>(read.integer)
                           : version_fingerprint(read.state, now_ms);
 }
 

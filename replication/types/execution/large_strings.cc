@@ -3,9 +3,8 @@
 #include <algorithm>
 
 #include "replication/types/key.h"
-#include "replication/types/outcomes.h"
-#include "replication/types/string/chunked_string.h"
-#include "replication/types/string/string_edit.h"
+#include "replication/types/mutation.h"
+#include "replication/types/string/chunks.h"
 
 namespace kindred::types {
 
@@ -18,11 +17,6 @@ constexpr uint64_t kUneditedChunksMin = 8;
 /// Caches often send SET, one EXPIRE and then only GETs, for which a split would save nothing.
 /// Adding a TTL therefore splits only much longer strings than changing one does.
 constexpr uint64_t kFirstTtlChunksMin = 128;
-
-bool is_ttl_change(const Operation& operation) {
-  return operation.modification == Modification::kExpire ||
-         operation.modification == Modification::kPersist;
-}
 
 /// Returns the key's only live version if that is an ordinary string, and otherwise null.
 const Sibling* only_string(const State& state, uint64_t now_ms) {
@@ -87,9 +81,6 @@ class LargeStringWrite {
   }
 
   Outcome commit(const ChunkedString& string, Outcome outcome) {
-    if (!operation_.has_flag(op_flag::kWantEffects)) {
-      outcome.effects = 0;
-    }
     if (outcome.applied) {
       outcome.dot = string.last_dot();
       key_ = StagedKey(string.chunks());
@@ -105,7 +96,9 @@ class LargeStringWrite {
       return {};
     }
     const Dot after{key_.head().highest_stamp(), context_.actor};
-    return commit(ChunkedString(key_.head(), *old, after, context_.paging), write_outcome(0));
+    Outcome outcome;
+    outcome.applied = true;
+    return commit(ChunkedString(key_.head(), *old, after, context_.paging), std::move(outcome));
   }
 
   std::optional<Outcome> split_and_edit() {
@@ -118,9 +111,8 @@ class LargeStringWrite {
     if (!edit.writes() || edit.size_after() < kEditedChunksMin * context_.paging.chunk_bytes) {
       return std::nullopt;
     }
-    const uint64_t ttl_ms = context_.keyspace == nullptr ? 0 : context_.keyspace->ttl_ms;
     ChunkedString string = old != nullptr ? split(old->value, old->expire_at_ms)
-                                          : split(Value(), ttl_ms == 0 ? 0 : now_ms_ + ttl_ms);
+                                          : split(Value(), context_.expiry_or_default(0));
     Outcome outcome = edit.apply(&string);
     outcome.effects |= old == nullptr ? effect::kCreated : 0;
     return commit(string, std::move(outcome));
@@ -190,14 +182,6 @@ class LargeStringWrite {
   StagedKey& key_;
 };
 
-/// Returns whether a read must receive the stored elements. Key migration needs them, and so does
-/// DGET if the version vector alone cannot serve as the client's context.
-bool needs_stored_chunks(const State& head, OpFlags flags, std::string_view query) {
-  return (flags & op_flag::kWantState) != 0 &&
-         (query.empty() || !head.context.dots().empty() ||
-          head.context.vector().size() > kClientContextEntriesMax);
-}
-
 }  // namespace
 
 bool allows_chunks(const Keyspace* keyspace, bool merges) {
@@ -215,23 +199,6 @@ const Sibling* splittable_string(const State& state, const PagingLimits& limits,
 std::optional<Outcome> write_large_string(const Operation& operation, const StagingContext& context,
                                           StagedKey* key) {
   return LargeStringWrite(operation, context, key).run();
-}
-
-std::optional<Outcome> read_large_string(const Collection& chunks, OpFlags flags,
-                                         std::string_view query, uint64_t now_ms) {
-  if (needs_stored_chunks(chunks.head(), flags, query)) {
-    return std::nullopt;
-  }
-  Outcome outcome;
-  outcome.state = chunks.head();
-  outcome.is_answered = (flags & ~op_flag::kVersioned) == op_flag::kWantState;
-  const std::optional<ChunkedString> string =
-      chunks.is_fully_expired(now_ms) ? std::nullopt : ChunkedString::open(chunks);
-  if (string) {
-    const bool is_partial = (flags & op_flag::kWithoutValues) != 0;
-    outcome.state.siblings.push_back(string->version(is_partial ? 0 : kChunkedBytesMax));
-  }
-  return outcome;
 }
 
 }  // namespace kindred::types

@@ -2,15 +2,13 @@
 
 #include <cstdint>
 #include <optional>
-#include <string_view>
 
 #include "replication/types/execution/staged_key.h"
 
 namespace kindred::types {
 
-// Executes operations on strings that are stored in chunks, and decides when to split a string. See
-// docs/design/types.md. Reads and writes may throw pages::PageFault, and then change
-// nothing.
+// Executes writes on strings that are stored in chunks, and decides when to split a string. See
+// docs/design/types.md. A write may throw pages::PageFault, and then changes nothing.
 
 /// Returns the version that Modification::kSplitString would split, or null if there is none.
 [[nodiscard]] const Sibling* splittable_string(const State& state, const PagingLimits& limits,
@@ -21,11 +19,6 @@ namespace kindred::types {
 [[nodiscard]] std::optional<Outcome> write_large_string(const Operation& operation,
                                                         const StagingContext& context,
                                                         StagedKey* key);
-
-/// Answers a read without a command on a collection of type kTypeChunk. The outcome's state holds
-/// an ordinary string.
-[[nodiscard]] std::optional<Outcome> read_large_string(const Collection& chunks, OpFlags flags,
-                                                       std::string_view query, uint64_t now_ms);
 
 /// An overwrite discards concurrent edits of a chunked string, even later ones. Keys therefore have
 /// no chunks if their writes merge (see StagingContext), or if their keyspace promises to keep or

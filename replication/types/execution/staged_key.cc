@@ -1,19 +1,17 @@
 #include "replication/types/execution/staged_key.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
+#include <map>
 #include <optional>
 #include <utility>
 
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/difference.h"
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/large_strings.h"
-#include "replication/types/execution/read_answer.h"
-#include "replication/types/execution/read_reply.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/key.h"
-#include "replication/types/outcomes.h"
 #include "replication/types/string/chunks.h"
 
 namespace kindred::types {
@@ -53,7 +51,7 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
   if ((operation.flags & kWatch) == kWatch) {
     Outcome outcome;
     outcome.state = all.head();
-    outcome.is_answered = true;
+    outcome.is_abridged = true;
     outcome.integer = static_cast<int64_t>(version_fingerprint(all, context.time.now_ms));
     return outcome;
   }
@@ -105,15 +103,6 @@ bool differs_by_raise(const CausalContext& before, const CausalContext& after, c
   return raised.dots().size() == before.dots().size() && raised == after;
 }
 
-uint64_t default_ttl_ms(const StagingContext& context) {
-  return context.keyspace == nullptr ? 0 : context.keyspace->ttl_ms;
-}
-
-uint64_t expiry_or_default(uint64_t expire_at_ms, const StagingContext& context) {
-  const uint64_t ttl_ms = default_ttl_ms(context);
-  return expire_at_ms == 0 && ttl_ms != 0 ? context.time.now_ms + ttl_ms : expire_at_ms;
-}
-
 /// Whether one more write could overflow the timestamp. Only damaged data has such timestamps.
 bool lacks_stamps(const State& head, Stamp above) {
   constexpr Stamp kLastUsable = std::numeric_limits<Stamp>::max() - (Stamp{1} << 32);
@@ -131,66 +120,10 @@ bool ignores_old_value(const Operation& operation) {
          (operation.modification == Modification::kSet && !operation.has_flag(op_flag::kReturnOld));
 }
 
-bool changes_ttl(const Operation& operation) {
-  return operation.modification == Modification::kExpire ||
-         operation.modification == Modification::kPersist;
-}
-
-/// Returns when the TTL was set that the operation's new string inherits, or 0 if it inherits none.
-Stamp inherited_ttl_stamp(const Operation& operation, const State& state, uint64_t now_ms) {
-  const bool resets_ttl =
-      operation.kind == OpKind::kSet ||
-      (operation.modification == Modification::kSet && !operation.has_flag(op_flag::kKeepExpiry));
-  const Sibling* old = resets_ttl ? nullptr : winner(state, now_ms);
-  return old != nullptr && old->type == kTypeString ? old->ttl_set_at() : 0;
-}
-
-Mutation compute_set(const Operation& operation, bool exists, const StagingContext& context) {
-  Mutation mutation;
-  mutation.effect = Mutation::Effect::kRegister;
-  mutation.value = operation.value;
-  mutation.expire_at_ms = expiry_or_default(operation.expire_at_ms, context);
-  mutation.outcome.applied = true;
-  if (!exists && operation.has_flag(op_flag::kWantEffects)) {
-    mutation.outcome.effects = effect::kCreated;
-  }
-  return mutation;
-}
-
-/// Computes a string command on a key that has several concurrent versions, or a version written by
-/// DPUT.
-Mutation compute_on_siblings(const Operation& operation, const State& state,
-                             const StagingContext& context) {
-  const MutationTime& time = context.time;
-  const Resolution seen(state, context.keyspace, operation.key,
-                        acquires_lock(operation) ? time.earliest_now_ms : time.now_ms,
-                        *context.resolve);
-  if (seen.is_open() && needs_old_value(operation)) {
-    Mutation refused;
-    refused.outcome = sibling_error(OutcomeCode::kConflict, 1, seen.living());
-    return refused;
-  }
-  Mutation mutation = mutate(operation, seen.shown(), time.now_ms, context.limits);
-  const bool writes_value = mutation.effect == Mutation::Effect::kRegister;
-  const bool creates = writes_value && seen.shown() == nullptr;
-  if (creates || (writes_value && operation.modification == Modification::kSet &&
-                  !operation.has_flag(op_flag::kKeepExpiry))) {
-    mutation.expire_at_ms = expiry_or_default(mutation.expire_at_ms, context);
-  }
-  if (operation.has_flag(op_flag::kWantEffects)) {
-    mutation.outcome.effects |= creates ? effect::kCreated : 0;
-    mutation.outcome.effects |= mutation.effect == Mutation::Effect::kDelete ? effect::kRemoved : 0;
-  }
-  return mutation;
-}
-
-Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
-                              const StagingContext& context) {
-  Outcome outcome = workspace.run(operation, context.limits, context.edit);
-  outcome.value.own();
-  Mutation mutation = workspace.result();
-  mutation.outcome = std::move(outcome);
-  return mutation;
+/// Returns whether the operation gives a string a new TTL, or the default, instead of the old one.
+bool resets_ttl(const Operation& operation) {
+  return operation.kind == OpKind::kSet || (operation.modification == Modification::kSet &&
+                                            !operation.has_flag(op_flag::kKeepExpiry));
 }
 
 /// Only mergeable writes can work beside expired elements.
@@ -201,108 +134,63 @@ ReadCoverage coverage_for(const Operation& operation, const StagingContext& cont
              : context.coverage;
 }
 
-/// Computes the effect and reply of a kSet or kModify operation without applying it. If `state` is
-/// a subset of a large collection, `omitted` summarizes the remaining elements.
-Mutation compute_write(const Operation& operation, const State& state,
-                       const OmittedElements& omitted, const StagingContext& context) {
-  const MutationTime& time = context.time;
-  if (operation.kind == OpKind::kSet) {
-    return compute_set(operation, omitted.any_alive() || state.has_live_sibling(time.now_ms),
-                       context);
-  }
-  if (operation.modification == Modification::kRemoveExpiredFields) {
-    return remove_expired_fields(operation, state, omitted, time.now_ms);
-  }
-  const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
-  const bool is_simple = operation.modification == Modification::kCommand || omitted.siblings > 0 ||
-                         state.siblings.empty() ||
-                         (is_one_string && state.siblings.front().is_register &&
-                          !(context.merges && changes_ttl(operation))) ||
-                         is_collection(state, time.earliest_now_ms);
-  const bool deletes_expired =
-      operation.modification == Modification::kDelete &&
-      (context.coverage == ReadCoverage::kPart || ExpiryTimes(state).has_field_ttls()) &&
-      !state.has_live_sibling(time.now_ms);
-  if (!is_simple && !deletes_expired) {
-    return compute_on_siblings(operation, state, context);
-  }
-  if (acquires_lock(operation) && operation.expire_at_ms != 0 &&
-      operation.expire_at_ms <= time.now_ms) {
-    // This SET NX has an expiry time that has already passed. Report failure, so that the client
-    // does not believe that it holds a lock.
-    return {};
-  }
-  Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
-                      time, default_ttl_ms(context), coverage_for(operation, context), omitted,
-                      context.merges);
-  return compute_in_workspace(workspace, operation, context);
+bool records_past_expiry(const Sibling& sibling, const ExpiryTimes& expiry, uint64_t now_ms) {
+  return sibling.type == kTypeExpiryMarker && sibling.expired(now_ms) &&
+         expiry.is_in_effect(sibling);
 }
 
-/// Like compute_write(), but moves the elements of a live collection instead of copying them. They
-/// end up in the mutation, or back in `state` if nothing is written.
-Mutation compute_by_moving(const Operation& operation, State* state, const OmittedElements& omitted,
-                           const StagingContext& context) {
-  const uint64_t now_ms = context.time.now_ms;
-  if ((operation.modification != Modification::kCommand && !changes_ttl(operation)) ||
-      (omitted.siblings == 0 && !is_collection(*state, now_ms)) ||
-      ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
-    return compute_write(operation, *state, omitted, context);
-  }
-  Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
-                      coverage_for(operation, context), omitted, context.merges);
-  Mutation mutation = compute_in_workspace(workspace, operation, context);
-  if (mutation.effect == Mutation::Effect::kNothing) {
-    state->siblings = workspace.release();
-  }
-  return mutation;
+/// Inserts a TTL marker at the front. The last new entry gets the write id that DPUT returns to the
+/// client, and that entry must be the element.
+Sibling& insert_marker(State* state, uint64_t expiry_ms) {
+  const Sibling marker{{}, expiry_ms, {}, kTypeExpiryMarker, /*is_register=*/true};
+  return *state->siblings.insert(state->siblings.begin(), marker);
 }
 
-/// Applies the mutation to `state`, giving each new version a dot (unique write id). The highest
-/// dot is recorded in the mutation's outcome.
-void stamp_mutation(Mutation& mutation, const StagingContext& context, State* state) {
-  const uint64_t now_ms = context.time.now_ms;
-  Dot dot{std::max(context.stamp_above, state->highest_stamp()) + 1, context.actor};
-  if (mutation.effect == Mutation::Effect::kElements) {
-    ElementsWrite& write = mutation.elements;
-    // Reserve one timestamp for each new element. Also reserve one for each TTL marker, because
-    // keep_expiry_after_write() may rewrite it.
-    const auto needed = std::ranges::count_if(write.left, [](const Sibling& sibling) {
-      return sibling.dot.is_zero() || sibling.type == kTypeExpiryMarker;
-    });
-    dot.stamp = std::max(dot.stamp, stamp_at_ms(write.last_expiry_ms)) + static_cast<Stamp>(needed);
-    keep_expiry_after_write(write, dot.stamp, now_ms);
-  } else if (mutation.effect == Mutation::Effect::kKeepSiblings) {
-    dot.stamp += living_strings(*state, now_ms);
-  }
-  if (mutation.effect == Mutation::Effect::kKeepSiblings && context.merges) {
-    change_ttl(*state, dot, mutation.expire_at_ms, now_ms);
-    mutation.outcome.dot = dot;
-  } else if (apply_mutation(dot, context.keyspace, mutation, now_ms, state)) {
-    mutation.outcome.dot = dot;
-  }
-  state->own();
-}
-
-/// Returns whether the mutation adds elements of another type beside the expired ones of `all`.
-bool is_retyped(const Collection& all, const Mutation& mutation) {
-  return std::ranges::any_of(mutation.elements.left, [&all](const Sibling& sibling) {
-    return sibling.type != all.type() && sibling.type != kTypeExpiryMarker;
+/// Implements DEL. Only the TTL markers that record a past expiry stay, because other replicas may
+/// hold more expired elements, which would reappear without them.
+void remove_contents(State* state, uint64_t now_ms) {
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return !records_past_expiry(sibling, expiry, now_ms);
   });
 }
 
-/// Selects the elements that a write needs, or returns false if it needs them all. DEL, SET,
-/// EXPIRE, a replacement and a WRONGTYPE error need none.
-bool select_for(const Operation& operation, const ElementEdit* edit, CollectionSubset& subset) {
-  const uint8_t type = subset.source().type();
-  if (operation.modification == Modification::kRemoveExpiredFields && type == kTypeHash) {
-    select_expired_fields(operation, subset);
-  }
-  return edit == nullptr || edit->type != type || edit->select(subset);
+/// Removes expired elements and, without `keeps_markers`, the TTL markers that expired them.
+void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers) {
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    const uint64_t at_ms = expiry.key_expiry_ms(sibling);
+    return sibling.type == kTypeExpiryMarker
+               ? !keeps_markers && sibling.expire_at_ms != 0 &&
+                     (sibling.expired(now_ms) || !expiry.is_in_effect(sibling))
+               : sibling.type != kTypeString && at_ms != 0 && at_ms <= now_ms;
+  });
 }
 
-/// Copies the result of a command back into the large collection `all`. `read` holds the elements
-/// that the command was given, and `after` is that subset as the command left it.
-void write_back_subset(const Siblings& read, const State& after, Collection* all) {
+/// Sets a collection's expiry time to `expiry_ms`, or removes its TTL if that is 0. The time is
+/// stored in a TTL marker, a special entry alongside the elements.
+void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
+  // A cancelled marker would take effect again if it outlived the marker that cancelled it.
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker && !records_past_expiry(sibling, expiry, now_ms);
+  });
+  if (expiry_ms != 0) {
+    insert_marker(state, expiry_ms);
+  }
+}
+
+/// Like set_collection_expiry(), but the new marker also cancels the older TTL changes that this
+/// replica has not seen, even if they have run out (docs/design/types.md).
+void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
+  const Stamp last_expiry = stamp_at_ms(ExpiryTimes(*state).last_passed_expiry_ms(now_ms));
+  set_collection_expiry(state, 0, now_ms);
+  insert_marker(state, expiry_ms).ttl_stamp = std::max<Stamp>(last_expiry, 1);
+}
+
+/// Applies to `all` what a write has changed in a part of it. `read` holds the versions that the
+/// write was given, and `after` is that part as the write left it.
+void write_back(const Siblings& read, const State& after, Collection* all) {
   auto next = after.siblings.begin();
   for (const Sibling& sibling : read) {
     if (next != after.siblings.end() && next->dot == sibling.dot) {
@@ -318,6 +206,382 @@ void write_back_subset(const Siblings& read, const State& after, Collection* all
 }
 
 }  // namespace
+
+/// Computes and applies one kSet or kModify operation. Until its last step it changes only its own
+/// draft, so a pages::PageFault or a refusal leaves the key as it was.
+class StagedKey::Write {
+ public:
+  Write(StagedKey* key, const Operation& operation, const StagingContext& context)
+      : key_(*key),
+        operation_(operation),
+        context_(context),
+        now_ms_(context.time.now_ms),
+        coverage_(coverage_for(operation, context)),
+        stamp_above_(std::max(context.stamp_above, key->head().highest_stamp())),
+        state_(&key->head()) {}
+
+  Outcome run() {
+    // A packed key needs no pages, and must not be interrupted once it is being changed in place.
+    std::optional<pages::WorkScope> unlimited;
+    if (key_.is_large()) {
+      open_collection(*key_.large_);
+    } else {
+      unlimited.emplace(pages::WorkScope::kMayBlock);
+    }
+    last_expiry_ms_ = ExpiryTimes(*state_).last_passed_expiry_ms(now_ms_);
+    return operation_.kind == OpKind::kSet ? set()
+           : context_.edit != nullptr      ? edit_elements(*context_.edit)
+           : operation_.modification == Modification::kRemoveExpiredFields ? remove_fields()
+                                                                           : change_value();
+  }
+
+ private:
+  void open_collection(const Collection& all) {
+    state_ = &draft_;
+    if (!all.has_passed_expiry(now_ms_)) {
+      paged_ = &all;
+      draft_ = all.part_with({});
+      read_ = draft_.siblings;
+    } else if (coverage_ == ReadCoverage::kPart && context_.edit != nullptr) {
+      // A summary omits the expired elements, which a write without a quorum has to keep.
+      draft_ = all.full_state();
+      read_ = draft_.siblings;
+    } else {
+      draft_ = all.is_fully_expired(now_ms_) ? all.summary() : all.full_state();
+      drop_pages();
+    }
+  }
+
+  /// Makes the draft the key's entire new content.
+  void drop_pages() {
+    paged_ = nullptr;
+    keeps_pages_ = false;
+  }
+
+  State& draft() {
+    if (state_ != &draft_) {
+      draft_ = *std::exchange(state_, &draft_);
+    }
+    return draft_;
+  }
+
+  /// Like draft(), but moves the key's state instead of copying it if no snapshot shares it. The
+  /// write must be certain to happen.
+  State& final_draft() {
+    if (state_ != &draft_ && key_.small_.use_count() == 1) {
+      draft_ = std::move(*key_.small_);
+      state_ = &draft_;
+    }
+    return draft();
+  }
+
+  /// Returns the summary of the key's live collection, if it has one. A HyperLogLog counts as a
+  /// collection here, although clients see it as a string.
+  std::optional<Sibling> live_collection() const {
+    return paged_ != nullptr ? paged_->shown(now_ms_) : collection_of(*state_, now_ms_);
+  }
+
+  bool has_field_ttls() const {
+    return paged_ != nullptr ? paged_->has_field_ttls() : ExpiryTimes(*state_).has_field_ttls();
+  }
+
+  /// Removes expired elements before a write, unless the state may have missed a TTL change.
+  void drop_expired() {
+    if (last_expiry_ms_ != 0 && coverage_ != ReadCoverage::kPart) {
+      drop_dead_elements(&draft(), now_ms_, /*keeps_markers=*/coverage_ != ReadCoverage::kQuorum);
+    }
+  }
+
+  /// Removes the TTL of a collection that has ceased to exist, or it would apply to elements added
+  /// later. Where writes merge it leaves a marker, so that an older EXPIRE that this replica has
+  /// not seen does not apply to the key's next collection either.
+  void end_collection() {
+    set_collection_expiry(&draft(), 0, now_ms_);
+    if (context_.merges) {
+      insert_marker(&draft_, 0);
+    }
+  }
+
+  /// Removes what a new collection must not inherit from the key's earlier contents. A hash keeps
+  /// its expired fields, because even a quorum may have missed their renewal.
+  void begin_collection(uint8_t type) {
+    const bool has_ttl = ExpiryTimes(*state_).next_expiry_ms(now_ms_) != 0;
+    const bool keeps_expired =
+        coverage_ == ReadCoverage::kPart || (type == kTypeHash && has_field_ttls());
+    erase_siblings(draft(), [&](const Sibling& sibling) {
+      return sibling.type == kTypeExpiryMarker ? !keeps_expired && !context_.merges
+                                               : !keeps_expired || sibling.type != type;
+    });
+    if (has_ttl) {
+      end_collection();
+    }
+  }
+
+  /// Executes a plain SET.
+  Outcome set() {
+    const bool exists =
+        paged_ != nullptr ? paged_->shown(now_ms_).has_value() : state_->has_live_sibling(now_ms_);
+    Mutation mutation;
+    mutation.effect = Mutation::Effect::kRegister;
+    mutation.value = operation_.value;
+    mutation.expire_at_ms = context_.expiry_or_default(operation_.expire_at_ms);
+    mutation.outcome.applied = true;
+    mutation.outcome.effects = exists ? 0 : effect::kCreated;
+    mutation.outcome.dot = store_string(mutation);
+    return std::move(mutation.outcome);
+  }
+
+  /// Executes a string command, DEL or TTL change.
+  Outcome change_value() {
+    using Effect = Mutation::Effect;
+    const bool is_lock = acquires_lock(operation_);
+    // SET NX must see the key until it has expired by every node's clock.
+    const Resolution seen(*state_, context_.keyspace, operation_.key,
+                          is_lock ? context_.time.earliest_now_ms : now_ms_, *context_.resolve);
+    if (seen.is_open() && needs_old_value(operation_)) {
+      return sibling_error(OutcomeCode::kConflict, 1, seen.living());
+    }
+    const std::optional<Sibling> large = paged_ != nullptr ? paged_->shown(now_ms_) : std::nullopt;
+    const Sibling* old = large ? &*large : seen.shown();
+    const bool exists = old != nullptr;
+    Mutation mutation = mutate(operation_, old, now_ms_, context_.limits);
+    Outcome& outcome = mutation.outcome;
+    if (is_lock && !exists && operation_.expire_at_ms != 0 && operation_.expire_at_ms <= now_ms_) {
+      // This SET NX has an expiry time that has already passed. Report failure, so that the client
+      // does not believe that it holds a lock.
+      return {};
+    }
+    bool changes_elements = false;
+    if (mutation.effect == Effect::kRegister) {
+      outcome.effects |= exists ? 0 : effect::kCreated;
+      if (!exists || resets_ttl(operation_)) {
+        mutation.expire_at_ms = context_.expiry_or_default(mutation.expire_at_ms);
+      }
+    } else if (mutation.effect != Effect::kNothing) {
+      outcome.effects |= mutation.effect == Effect::kDelete ? effect::kRemoved : 0;
+      changes_elements = large || is_collection(*state_, now_ms_);
+    } else if (!exists && operation_.modification == Modification::kDelete && may_revive()) {
+      mutation.effect = Effect::kDelete;
+      changes_elements = paged_ != nullptr || has_elements(*state_);
+    } else {
+      return std::move(outcome);
+    }
+    outcome.dot = changes_elements ? change_collection(mutation) : store_string(mutation);
+    return std::move(outcome);
+  }
+
+  /// Returns whether a key that looks expired has data that an unseen TTL change could bring back.
+  bool may_revive() {
+    drop_expired();
+    return has_field_ttls() || (coverage_ == ReadCoverage::kPart && key_size(*state_).elements > 0);
+  }
+
+  /// On a collection, DEL removes only the elements that were read, so concurrent additions
+  /// survive, and a TTL change only replaces the TTL marker.
+  Dot change_collection(const Mutation& mutation) {
+    State& state = final_draft();
+    drop_expired();
+    if (mutation.effect == Mutation::Effect::kDelete) {
+      drop_pages();
+      remove_contents(&state, now_ms_);
+      end_collection();
+    } else if (context_.merges) {
+      renew_collection_expiry(&state, mutation.expire_at_ms, now_ms_);
+    } else {
+      set_collection_expiry(&state, mutation.expire_at_ms, now_ms_);
+    }
+    return store_elements(/*replaces=*/false);
+  }
+
+  /// Executes the edit of a Command.
+  Outcome edit_elements(const ElementEdit& edit) {
+    drop_expired();
+    const std::optional<Sibling> collection = live_collection();
+    const Sibling* old = collection ? &*collection : winner(*state_, now_ms_);
+    const bool exists = old != nullptr;
+    const uint8_t expected =
+        data_type(edit.type).traits().appears_as_string ? kTypeString : edit.type;
+    if (exists && !edit.replaces && old->type != expected) {
+      return failure(OutcomeCode::kWrongType);
+    }
+    if (key_.is_large() && (edit.replaces || key_.large_->type() != edit.type)) {
+      drop_pages();
+    }
+    if (edit.replaces) {
+      draft().siblings.clear();
+    } else if (!exists) {
+      begin_collection(edit.type);
+    } else if (!collection &&
+               !(has_elements(*state_) && (context_.merges || coverage_ == ReadCoverage::kPart))) {
+      // PFADD converts the string that clients see, and replaces its other versions.
+      const Sibling string = *old;
+      draft().siblings.assign(1, string);
+    }
+    ElementEditor editor = paged_ != nullptr ? ElementEditor(*paged_, now_ms_)
+                                             : ElementEditor(*state_, edit.type, now_ms_);
+    editor.is_new_key = !exists;
+    editor.is_partial = coverage_ == ReadCoverage::kPart;
+    Outcome outcome;
+    outcome.applied = edit.apply(editor, context_.limits);
+    // A removal that found only expired versions reports no change, but must still be stored.
+    if (!outcome.applied && editor.removed().empty()) {
+      return outcome;
+    }
+    const bool has_collection = apply_changes(editor);
+    const uint64_t expire_at_ms = exists && !edit.replaces
+                                      ? editor.expire_at_ms
+                                      : context_.expiry_or_default(editor.expire_at_ms);
+    if (!has_collection) {
+      end_collection();
+    } else if (expire_at_ms != 0) {
+      set_collection_expiry(&draft_, expire_at_ms, now_ms_);
+    }
+    if (exists != (has_collection || winner(draft_, now_ms_) != nullptr)) {
+      outcome.effects = exists ? effect::kRemoved : effect::kCreated;
+    }
+    outcome.dot = store_elements(edit.replaces);
+    return outcome;
+  }
+
+  /// Applies an edit to the draft and the pages. Returns whether the collection still exists.
+  bool apply_changes(ElementEditor& editor) {
+    const std::map<Dot, Sibling>& removed = editor.removed();
+    Siblings& added = editor.added();
+    State& state = final_draft();
+    if (paged_ == nullptr) {
+      erase_siblings(state, [&removed](const Sibling& one) { return removed.contains(one.dot); });
+    } else if (removed.size() == paged_->primary().size() && 2 * added.size() < removed.size()) {
+      drop_pages();
+    } else {
+      for (const auto& [dot, element] : removed) {
+        changed_pages().remove(element);
+      }
+    }
+    state.siblings.insert(state.siblings.end(), std::make_move_iterator(added.begin()),
+                          std::make_move_iterator(added.end()));
+    return is_collection(state, now_ms_) || (paged_ != nullptr && changed_pages().shown(now_ms_));
+  }
+
+  /// Executes Modification::kRemoveExpiredFields.
+  Outcome remove_fields() {
+    size_t other_fields = 0;
+    if (paged_ != nullptr && paged_->type() == kTypeHash) {
+      draft_ = expired_fields_of(operation_, *paged_, &other_fields);
+      read_ = draft_.siblings;
+    }
+    const bool has_all = paged_ == nullptr || paged_->size() == read_.size();
+    Outcome outcome = remove_expired_fields(operation_, &draft(), other_fields, now_ms_);
+    if (outcome.applied) {
+      if (has_all && key_size(draft_).elements == 0) {
+        set_collection_expiry(&draft_, 0, now_ms_);
+      }
+      last_expiry_ms_ = 0;  // This write has not removed what the key's TTL has expired.
+      outcome.dot = store_elements(/*replaces=*/false);
+    }
+    return outcome;
+  }
+
+  /// Returns a copy of the paged collection, so that the key stays as it was if a page is not
+  /// available.
+  Collection& changed_pages() {
+    if (changed_ == nullptr) {
+      changed_ = std::make_shared<Collection>(*key_.large_);
+    }
+    return *changed_;
+  }
+
+  /// Applies a mutation to the key's own versions, whatever the draft holds. Returns the highest
+  /// dot (unique write id) that it has used.
+  Dot store_string(const Mutation& mutation) {
+    state_ = &key_.head();
+    State& state = final_draft();
+    Dot dot{stamp_above_ + 1, context_.actor};
+    if (mutation.effect != Mutation::Effect::kKeepSiblings) {
+      const bool has_value = mutation.effect == Mutation::Effect::kRegister;
+      // Where writes merge, an inherited TTL keeps the time at which it was set.
+      const Sibling* old = context_.merges && has_value && !resets_ttl(operation_)
+                               ? winner(state, now_ms_)
+                               : nullptr;
+      const Stamp ttl_stamp = old != nullptr && old->type == kTypeString ? old->ttl_set_at() : 0;
+      const NewVersion version{dot, mutation.expire_at_ms, mutation.value};
+      if (context_.keyspace == nullptr || context_.keyspace->has_registers) {
+        apply_register(state, dot, has_value ? &version : nullptr);
+      } else {
+        apply_put(state, context_of_read(state), dot, has_value ? &version : nullptr);
+      }
+      if (ttl_stamp != 0) {
+        state.siblings.back().ttl_stamp = ttl_stamp;
+      }
+    } else if (context_.merges) {
+      change_ttl(state, dot, mutation.expire_at_ms, now_ms_);
+    } else {
+      dot = apply_expiry(state, dot.actor, dot.stamp, mutation.expire_at_ms, now_ms_);
+    }
+    store_packed();
+    return dot;
+  }
+
+  /// Gives each new element in the draft a dot, stores the draft and returns the highest dot.
+  Dot store_elements(bool replaces) {
+    ElementsWrite write{.left = std::move(draft_.siblings),
+                        .replaces = replaces,
+                        .last_expiry_ms = last_expiry_ms_,
+                        .is_expiry_confirmed = coverage_ == ReadCoverage::kQuorum};
+    // Reserve one timestamp for each new element. Also reserve one for each TTL marker, because
+    // keep_expiry_after_write() may rewrite it.
+    const auto needed = std::ranges::count_if(write.left, [](const Sibling& sibling) {
+      return sibling.dot.is_zero() || sibling.type == kTypeExpiryMarker;
+    });
+    const Dot dot{
+        std::max(stamp_above_ + 1, stamp_at_ms(last_expiry_ms_)) + static_cast<Stamp>(needed),
+        context_.actor};
+    keep_expiry_after_write(write, dot.stamp, now_ms_);
+    apply_elements(draft_, dot, std::move(write));
+    key_.is_large() ? store_paged() : store_packed();
+    return dot;
+  }
+
+  void store_packed() {
+    draft_.own();
+    if (key_.small_.use_count() == 1) {
+      *key_.small_ = std::move(draft_);
+    } else {
+      key_.small_ = std::make_shared<State>(std::move(draft_));
+      key_.large_.reset();
+    }
+    key_.promote_if_large(context_);
+  }
+
+  void store_paged() {
+    // If the draft is the whole collection and has lost most elements, rebuilding it is cheaper.
+    const bool is_whole = paged_ == nullptr || paged_->size() == read_.size();
+    if (!keeps_pages_ || (is_whole && 2 * draft_.siblings.size() < read_.size())) {
+      return key_.assign(std::move(draft_), context_);
+    }
+    write_back(read_, draft_, &changed_pages());
+    key_ = changed_->should_pack(context_.paging) ? StagedKey(changed_->full_state())
+                                                  : StagedKey(std::move(changed_));
+  }
+
+  StagedKey& key_;
+  const Operation& operation_;
+  const StagingContext& context_;
+  const uint64_t now_ms_;
+  const ReadCoverage coverage_;
+  const Stamp stamp_above_;  // The write's timestamps must be higher.
+  /// The collection's most recent expiry time that has already passed, or 0 if there is none.
+  uint64_t last_expiry_ms_ = 0;
+
+  /// The versions that the write works on: the key's own state, or `draft_` once that differs.
+  const State* state_;
+  State draft_;
+
+  // For a paged key, the draft usually has only the TTL markers and the new elements.
+  const Collection* paged_ = nullptr;  // Has the elements that the draft lacks, if there are any.
+  bool keeps_pages_ = true;
+  Siblings read_;  // What the draft has taken from the pages.
+  std::shared_ptr<Collection> changed_;
+};
 
 StagedKey::StagedKey(State state) : small_(std::make_shared<State>(std::move(state))) {
   small_->round = 0;
@@ -337,6 +601,7 @@ Outcome StagedKey::run(const Operation& operation, const StagingContext& context
                     : is_large() ? read_staged_collection(operation, *large_, context)
                                  : read_staged_state(operation, head(), context);
   outcome.value.own();
+  outcome.effects = operation.has_flag(op_flag::kWantEffects) ? outcome.effects : 0;
   return outcome;
 }
 
@@ -426,7 +691,7 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   if (std::optional<Outcome> outcome = write_large_string(operation, context, this)) {
     return std::move(*outcome);
   }
-  return is_large() ? write_large(operation, context) : write_small(operation, context);
+  return Write(this, operation, context).run();
 }
 
 /// The command's handler calls Key::write(), which comes back to write() with an edit.
@@ -445,77 +710,9 @@ Outcome StagedKey::run_command(const Operation& operation, const StagingContext&
   return outcome;
 }
 
-Outcome StagedKey::write_small(const Operation& operation, const StagingContext& context) {
-  const pages::WorkScope unlimited(pages::WorkScope::kMayBlock);  // This reads no pages.
-  const bool is_private = small_.use_count() == 1;
-  Mutation mutation = is_private
-                          ? compute_by_moving(operation, small_.get(), OmittedElements(), context)
-                          : compute_write(operation, head(), OmittedElements(), context);
-  if (mutation.effect == Mutation::Effect::kNothing) {
-    return std::move(mutation.outcome);
-  }
-  if (!is_private) {
-    auto copy = std::make_shared<State>();
-    copy->context = head().context;
-    copy->floor = head().floor;
-    // A kElements mutation brings its own copy of the elements, so only other mutations need the
-    // existing versions.
-    if (mutation.effect != Mutation::Effect::kElements) {
-      copy->siblings = head().siblings;
-    }
-    small_ = std::move(copy);
-  }
-  const Stamp ttl_stamp = context.merges && mutation.effect == Mutation::Effect::kRegister
-                              ? inherited_ttl_stamp(operation, head(), context.time.now_ms)
-                              : 0;
-  stamp_mutation(mutation, context, small_.get());
-  if (ttl_stamp != 0) {
-    small_->siblings.back().ttl_stamp = ttl_stamp;
-  }
-  promote_if_large(context);
-  return std::move(mutation.outcome);
-}
-
-Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
-  const bool has_ended = large_->has_passed_expiry(context.time.now_ms);
-  const bool sees_expired = operation.modification == Modification::kRemoveExpiredFields;
-  CollectionSubset subset(*large_, sees_expired ? kRetiredFieldMs : context.time.now_ms);
-  const bool is_subset = !has_ended && select_for(operation, context.edit, subset);
-  const OmittedElements omitted = is_subset ? subset.omitted() : OmittedElements();
-  // A summary omits the expired elements, which a write without a quorum has to keep.
-  const bool keeps_expired = coverage_for(operation, context) == ReadCoverage::kPart &&
-                             operation.modification == Modification::kCommand;
-  State part = is_subset ? subset.state()
-               : !keeps_expired && large_->is_fully_expired(context.time.now_ms)
-                   ? large_->summary()
-                   : large_->full_state();
-  const Siblings read = part.siblings;
-  Mutation mutation = compute_by_moving(operation, &part, omitted, context);
-  if (mutation.effect == Mutation::Effect::kNothing) {
-    return std::move(mutation.outcome);
-  }
-  const bool replaces_all = (has_ended && !keeps_expired) || is_retyped(*large_, mutation) ||
-                            mutation.effect != Mutation::Effect::kElements ||
-                            mutation.elements.drops_unread;
-  stamp_mutation(mutation, context, &part);
-  if (replaces_all || (omitted.siblings == 0 && 2 * part.siblings.size() < read.size())) {
-    assign(std::move(part), context);
-    return std::move(mutation.outcome);
-  }
-  // Change a copy, so that the key stays as it was if a page is not available.
-  auto changed = std::make_shared<Collection>(*large_);
-  write_back_subset(read, part, changed.get());
-  if (changed->should_pack(context.paging)) {
-    *this = StagedKey(changed->full_state());
-  } else {
-    large_ = std::move(changed);
-  }
-  return std::move(mutation.outcome);
-}
-
 Outcome StagedKey::evict(const Operation& operation, const StagingContext& context) {
   Outcome outcome;
-  if (digest() != static_cast<Digest>(operation.integer)) {
+  if (digest() != operation.expected_digest) {
     return outcome;
   }
   State state = head();
@@ -535,7 +732,7 @@ Outcome StagedKey::put_version(const Operation& operation, const StagingContext&
   State state = full_state();
   const size_t allowed = std::max(context.limits.siblings_max, strings_in(state));
   Outcome outcome;
-  if (adds && operation.has_flag(op_flag::kWantEffects) && !state.has_live_sibling(now_ms)) {
+  if (adds && !state.has_live_sibling(now_ms)) {
     outcome.effects = effect::kCreated;
   }
   const Stamp above =
@@ -544,7 +741,7 @@ Outcome StagedKey::put_version(const Operation& operation, const StagingContext&
   const NewVersion version{outcome.dot,
                            operation.has_flag(op_flag::kKeepExpiry)
                                ? kept_expiry_ms(state, context.keyspace, now_ms)
-                               : expiry_or_default(operation.expire_at_ms, context),
+                               : context.expiry_or_default(operation.expire_at_ms),
                            operation.value};
   put_whole_version(state, operation.context, outcome.dot, adds ? &version : nullptr);
   if (const size_t count = strings_in(state); count > allowed) {

@@ -8,10 +8,31 @@
 #include "replication/ports/operation.h"
 #include "replication/types/collections/collection.h"
 #include "replication/types/command.h"
-#include "replication/types/execution/resolution.h"
-#include "replication/types/execution/workspace.h"
+#include "replication/types/execution/read_reply.h"
+#include "replication/types/mutation.h"
 
 namespace kindred::types {
+
+struct ElementEdit;
+
+/// The times against which a read-modify-write checks expiry.
+struct MutationTime {
+  /// Assumes that there is no clock skew.
+  MutationTime(uint64_t now)
+      : now_ms(now), earliest_now_ms(now) {}  // NOLINT(google-explicit-constructor)
+  MutationTime(uint64_t now, uint64_t earliest) : now_ms(now), earliest_now_ms(earliest) {}
+
+  uint64_t now_ms;
+  /// A time that every node's clock has passed. SET NX uses it, so that a lock is never freed
+  /// early.
+  uint64_t earliest_now_ms;
+};
+
+/// Whether the state that a write starts from was read from a quorum of replicas (kQuorum) or from
+/// fewer (kPart). With fewer, the state may have missed a TTL change, so elements that look expired
+/// must not be removed. kPartRemoving is for writes that cannot work beside such elements: they
+/// remove the ones that they see, but no others.
+enum class ReadCoverage : uint8_t { kQuorum, kPart, kPartRemoving };
 
 /// Everything that an operation on a StagedKey depends on besides the key itself.
 struct StagingContext {
@@ -31,6 +52,12 @@ struct StagingContext {
   /// sloppy or local. A TTL change then leaves the value alone, and strings are not split.
   bool merges = false;
   ReadCoverage coverage = ReadCoverage::kQuorum;
+
+  /// Returns `expire_at_ms` or, if that is 0, the expiry time that the keyspace gives to new keys.
+  uint64_t expiry_or_default(uint64_t expire_at_ms) const {
+    const bool has_default = keyspace != nullptr && keyspace->ttl_ms != 0;
+    return expire_at_ms == 0 && has_default ? time.now_ms + keyspace->ttl_ms : expire_at_ms;
+  }
 };
 
 /// The update that the leader sends to replicas after changing a key. See KeyEffect for the meaning
@@ -56,8 +83,7 @@ class StagedKey {
 
   /// Executes a kRead, kSet, kModify, kPut or kRemove operation on this key. Scripts, transactions
   /// (Modification::kProcedure) and key migrations are not supported. The outcome owns its values.
-  /// Its `dot` is the highest
-  /// write id that the operation used, or zero if the key did not change.
+  /// Its `dot` is the highest write id that the operation used, or zero if the key did not change.
   /// On a large collection, or with very many arguments, it may throw pages::PageFault, and then
   /// changes nothing. So may effect_since() and full_state().
   Outcome run(const Operation& operation, const StagingContext& context);
@@ -88,10 +114,10 @@ class StagedKey {
   uint64_t value_bytes() const;
 
  private:
+  class Write;
+
   Outcome write(const Operation& operation, const StagingContext& context);
   Outcome run_command(const Operation& operation, const StagingContext& context);
-  Outcome write_small(const Operation& operation, const StagingContext& context);
-  Outcome write_large(const Operation& operation, const StagingContext& context);
   Outcome evict(const Operation& operation, const StagingContext& context);
   Outcome put_version(const Operation& operation, const StagingContext& context);
   void assign(State state, const StagingContext& context);

@@ -2,14 +2,130 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numbers>
+#include <string_view>
 
 #include "replication/pages/page_access.h"
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::types {
 
 namespace {
+
+// The floating-point operations follow the same order as in Redis 7.0, so that scores, distances
+// and geohash strings match to the last digit.
+
+constexpr double kRadiansPerDegree = std::numbers::pi / 180.0;
+constexpr double kEarthRadiusM = 6372797.560856;  // The value that Redis uses.
+
+/// The number of bits that a geohash score has for each of longitude and latitude.
+constexpr unsigned kGeoBits = 26;
+
+/// A cell of a grid that divides the map into 2^bits by 2^bits cells. `north` and `east` count
+/// cells from the south-west corner.
+struct GeoCell {
+  uint32_t north = 0;
+  uint32_t east = 0;
+  unsigned bits = kGeoBits;
+
+  friend bool operator==(const GeoCell&, const GeoCell&) = default;
+};
+struct GeoBounds {
+  GeoPoint low;   // The south-west corner.
+  GeoPoint high;  // The north-east corner.
+};
+/// The half-open range [first, end) of the scores in a cell.
+struct GeoScores {
+  double first = 0;
+  double end = 0;
+};
+
+constexpr double kPoleLatitude = 90;  // Standard geohashes extend to the poles.
+constexpr std::string_view kTextDigits = "0123456789bcdefghjkmnpqrstuvwxyz";
+constexpr size_t kTextDigitsKnown = 10;  // The number of full 5-bit digits in a 52-bit score.
+
+/// Moves bit i to bit 2i, for interleaving.
+uint64_t spread(uint32_t bits) {
+  uint64_t wide = bits;
+  wide = (wide | wide << 16) & 0x0000ffff0000ffffULL;
+  wide = (wide | wide << 8) & 0x00ff00ff00ff00ffULL;
+  wide = (wide | wide << 4) & 0x0f0f0f0f0f0f0f0fULL;
+  wide = (wide | wide << 2) & 0x3333333333333333ULL;
+  return (wide | wide << 1) & 0x5555555555555555ULL;
+}
+
+/// Extracts the even bits, which reverses spread().
+uint32_t gather(uint64_t wide) {
+  wide &= 0x5555555555555555ULL;
+  wide = (wide | wide >> 1) & 0x3333333333333333ULL;
+  wide = (wide | wide >> 2) & 0x0f0f0f0f0f0f0f0fULL;
+  wide = (wide | wide >> 4) & 0x00ff00ff00ff00ffULL;
+  wide = (wide | wide >> 8) & 0x0000ffff0000ffffULL;
+  return static_cast<uint32_t>(wide | wide >> 16);
+}
+
+uint64_t cell_number_of(const GeoCell& cell) {
+  return spread(cell.north) | spread(cell.east) << 1;
+}
+
+/// Converts a score to geohash bits. ZADD can store out-of-range scores, which are converted as an
+/// x86-64 cast would, but without undefined behaviour.
+uint64_t bits_of(double score) {
+  constexpr double kHalf = 0x1p63;
+  constexpr uint64_t kHighBit = uint64_t{1} << 63;
+  const auto as_signed = [](double number) {
+    const bool fits = number >= -kHalf && number < kHalf;
+    return fits ? static_cast<uint64_t>(static_cast<int64_t>(number)) : kHighBit;
+  };
+  return score >= kHalf ? as_signed(score - kHalf) ^ kHighBit : as_signed(score);
+}
+
+uint32_t grid_index(double value, double limit, unsigned bits) {
+  const double part = (value + limit) / (limit + limit);
+  return static_cast<uint32_t>(part * static_cast<double>(uint64_t{1} << bits));
+}
+
+double edge_of(uint32_t index, double limit, unsigned bits) {
+  return -limit + (index / static_cast<double>(uint64_t{1} << bits)) * (limit + limit);
+}
+
+double radians(double degrees) {
+  return degrees * kRadiansPerDegree;
+}
+
+GeoCell geo_cell(const GeoPoint& point, unsigned bits) {
+  return {grid_index(point.latitude, kLatitudeMax, bits),
+          grid_index(point.longitude, kLongitudeMax, bits), bits};
+}
+
+GeoBounds bounds_of(const GeoCell& cell) {
+  return {
+      {edge_of(cell.east, kLongitudeMax, cell.bits), edge_of(cell.north, kLatitudeMax, cell.bits)},
+      {edge_of(cell.east + 1, kLongitudeMax, cell.bits),
+       edge_of(cell.north + 1, kLatitudeMax, cell.bits)}};
+}
+
+/// Returns the cell at the given offsets, each from -1 to 1. The grid wraps around.
+GeoCell neighbour_of(const GeoCell& cell, int north, int east) {
+  const uint32_t mask = (uint32_t{1} << cell.bits) - 1;
+  // A point exactly on the map's north or east edge has a cell index one beyond the grid. To
+  // preserve that index, wrap a coordinate around only if its offset is nonzero.
+  const auto moved = [mask](uint32_t index, int by) {
+    return by == 0 ? index : (index + static_cast<uint32_t>(by)) & mask;
+  };
+  return {moved(cell.north, north), moved(cell.east, east), cell.bits};
+}
+
+GeoScores scores_in(const GeoCell& cell) {
+  const unsigned finer = 2 * (kGeoBits - cell.bits);
+  const uint64_t number = cell_number_of(cell);
+  return {static_cast<double>(number << finer), static_cast<double>((number + 1) << finer)};
+}
+
+/// Returns the north-south distance between two latitudes in metres.
+double latitude_distance_m(double a, double b) {
+  return kEarthRadiusM * std::abs(radians(b) - radians(a));
+}
 
 constexpr double kMapHalfM = 20037726.37;  // Half the length of the equator, in metres.
 
@@ -153,20 +269,69 @@ std::optional<double> distance_within(const GeoSearch& search, const GeoPoint& c
   return distance_m(center, point);
 }
 
-struct Found {
-  size_t cell = 0;
-  double score = 0;
-  GeoMatch match;
-};
-
-bool is_before(const Found& a, const Found& b) {
-  if (a.cell != b.cell) {
-    return a.cell < b.cell;
+/// Returns the matches around `search.center`, cell by cell.
+std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const Elements& members) {
+  const SearchedCells cells(search, search.center);
+  const ElementRange by_score = members.index(Index::kSecondary);
+  const size_t wanted = search.is_any ? static_cast<size_t>(search.count) : SIZE_MAX;
+  std::vector<GeoMatch> found;
+  for (size_t cell = 0; cell < cells.ranges().size() && found.size() < wanted; ++cell) {
+    by_score.from(score_key(cells.ranges()[cell].first)).visit([&](const Sibling& member) {
+      const double score = score_of(element_of(member).value);
+      if (cells.find(score) != cell) {
+        return false;
+      }
+      if (const auto distance = distance_within(search, search.center, geo_point(score))) {
+        found.push_back({members.keep(member), *distance});
+      }
+      return found.size() < wanted;
+    });
   }
-  return a.score != b.score ? a.score < b.score : a.match.element.name < b.match.element.name;
+  return found;
 }
 
 }  // namespace
+
+bool is_on_map(const GeoPoint& point) {
+  return std::abs(point.longitude) <= kLongitudeMax && std::abs(point.latitude) <= kLatitudeMax;
+}
+
+double geo_score(const GeoPoint& point) {
+  return static_cast<double>(cell_number_of(geo_cell(point, kGeoBits)));
+}
+
+GeoPoint geo_point(double score) {
+  const uint64_t bits = bits_of(score);
+  const GeoBounds bounds = bounds_of({gather(bits), gather(bits >> 1), kGeoBits});
+  return {
+      std::clamp((bounds.low.longitude + bounds.high.longitude) / 2, -kLongitudeMax, kLongitudeMax),
+      std::clamp((bounds.low.latitude + bounds.high.latitude) / 2, -kLatitudeMax, kLatitudeMax)};
+}
+
+std::string geo_text(double score) {
+  const GeoPoint point = geo_point(score);
+  const uint64_t number =
+      cell_number_of({grid_index(point.latitude, kPoleLatitude, kGeoBits),
+                      grid_index(point.longitude, kLongitudeMax, kGeoBits), kGeoBits});
+  std::string text;
+  for (size_t i = 1; i <= kTextDigitsKnown; ++i) {
+    text.push_back(kTextDigits[(number >> (2 * kGeoBits - 5 * i)) & 31U]);
+  }
+  text.push_back(kTextDigits.front());
+  return text;
+}
+
+double distance_m(const GeoPoint& a, const GeoPoint& b) {
+  const double across = std::sin((radians(b.longitude) - radians(a.longitude)) / 2);
+  if (across == 0) {
+    return latitude_distance_m(a.latitude, b.latitude);
+  }
+  const double from = radians(a.latitude);
+  const double to = radians(b.latitude);
+  const double up = std::sin((to - from) / 2);
+  const double haversine = up * up + std::cos(from) * std::cos(to) * across * across;
+  return 2.0 * kEarthRadiusM * std::asin(std::sqrt(haversine));
+}
 
 GeoPoint centroid_of(const std::vector<GeoPoint>& points) {
   double x = 0;
@@ -182,88 +347,29 @@ GeoPoint centroid_of(const std::vector<GeoPoint>& points) {
   return {std::atan2(y, x) / kRadiansPerDegree, std::clamp(latitude, -kLatitudeMax, kLatitudeMax)};
 }
 
-std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& center,
-                                       const std::vector<Element>& members) {
-  const SearchedCells cells(search, center);
-  std::vector<Found> found;
-  for (const Element& member : members) {
-    const double score = score_of(member.value);
-    const size_t cell = cells.find(score);
-    if (cell == SearchedCells::kNone) {
-      continue;
-    }
-    if (const auto distance = distance_within(search, center, geo_point(score)); distance) {
-      found.push_back({cell, score, {member, *distance}});
-    }
-  }
-  std::sort(found.begin(), found.end(), is_before);
-  const auto most = static_cast<size_t>(search.count);
-  if (search.is_any && found.size() > most) {
-    found.resize(most);
-  }
-  if (search.order != GeoSearch::Order::kNone) {
-    const bool is_nearest = search.order == GeoSearch::Order::kNearest;
-    std::stable_sort(found.begin(), found.end(), [is_nearest](const Found& a, const Found& b) {
-      return is_nearest ? a.match.distance_m < b.match.distance_m
-                        : a.match.distance_m > b.match.distance_m;
-    });
-  }
-  if (most != 0 && found.size() > most) {
-    found.resize(most);
-  }
-  std::vector<GeoMatch> matches;
-  matches.reserve(found.size());
-  std::ranges::transform(found, std::back_inserter(matches), &Found::match);
-  return matches;
-}
-
-namespace {
-
-bool select_geo_matches(GeoSearch search, CollectionSubset* subset) {
-  const pages::ElementTree& by_score = subset->source().secondary();
-  if (search.member) {
-    const auto score = find_score(subset->source(), *search.member);
-    if (!score) {
-      subset->add_ranks(by_score, 0, 1);  // Any member shows that the key exists.
-      return true;
-    }
-    subset->add_name(*search.member);
-    search.center = geo_point(*score);
-  }
-  const SearchedCells cells(search, search.center);
-  size_t left = search.is_any ? static_cast<size_t>(search.count) : SIZE_MAX;
-  for (size_t cell = 0; cell < cells.ranges().size() && left > 0; ++cell) {
-    by_score.visit(by_score.lower_bound(score_key(cells.ranges()[cell].first)),
-                   [&](const Sibling& member) {
-                     const double score = score_of(element_of(member).value);
-                     if (cells.find(score) != cell) {
-                       return false;
-                     }
-                     if (distance_within(search, search.center, geo_point(score))) {
-                       subset->add_element(member);
-                       --left;
-                     }
-                     return left > 0;
-                   });
-  }
-  return true;
-}
-
-}  // namespace
-
 bool search_area(Key& key, GeoSearch search, FunctionRef<void(const GeoMatch&)> visit) {
-  const KeyPart part = key.read(
-      kTypeSortedSet, [&](CollectionSubset& some) { return select_geo_matches(search, &some); });
-  const Elements elements(part.state(), kTypeSortedSet, key.now_ms());
-  const std::vector<Element> members = elements.all();
-  if (search.member && !members.empty()) {
-    const auto around = elements.find(*search.member);
+  if (!key.holds(kTypeSortedSet)) {
+    return true;
+  }
+  const Elements members = key.read(kTypeSortedSet);
+  if (search.member) {
+    const std::optional<Element> around = members.find(*search.member);
     if (!around) {
       return false;
     }
     search.center = geo_point(score_of(around->value));
   }
-  std::ranges::for_each(find_geo_matches(search, search.center, members), visit);
+  std::vector<GeoMatch> found = find_geo_matches(search, members);
+  if (search.order != GeoSearch::Order::kNone) {
+    const bool is_nearest = search.order == GeoSearch::Order::kNearest;
+    std::ranges::stable_sort(found, [is_nearest](const GeoMatch& a, const GeoMatch& b) {
+      return is_nearest ? a.distance_m < b.distance_m : a.distance_m > b.distance_m;
+    });
+  }
+  if (const auto most = static_cast<size_t>(search.count); most != 0 && found.size() > most) {
+    found.resize(most);
+  }
+  std::ranges::for_each(found, visit);
   return true;
 }
 

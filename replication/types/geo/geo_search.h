@@ -9,10 +9,32 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 #include "replication/types/collections/elements.h"
-#include "replication/types/geo/geo_hash.h"
 #include "replication/types/key.h"
 
 namespace kindred::types {
+
+/// A geographic location, in degrees.
+struct GeoPoint {
+  double longitude = 0;
+  double latitude = 0;
+};
+
+// As in Redis, locations are sorted set members whose score is a 52-bit geohash of interleaved
+// longitude and latitude bits. The valid range excludes the poles (EPSG:3857).
+inline constexpr double kLongitudeMax = 180;
+inline constexpr double kLatitudeMax = 85.05112878;
+
+[[nodiscard]] bool is_on_map(const GeoPoint& point);
+
+/// Returns the geohash score of a point, which must satisfy `is_on_map()`.
+[[nodiscard]] double geo_score(const GeoPoint& point);
+/// Returns the centre of the score's grid cell. As in Redis, any score is accepted.
+[[nodiscard]] GeoPoint geo_point(double score);
+/// Returns the standard 11-character geohash string, as GEOHASH does.
+[[nodiscard]] std::string geo_text(double score);
+
+/// Returns the great-circle distance in metres.
+[[nodiscard]] double distance_m(const GeoPoint& a, const GeoPoint& b);
 
 /// The parameters of GEOSEARCH and GEORADIUS.
 struct GeoSearch {
@@ -41,14 +63,9 @@ struct GeoMatch {
   double distance_m = 0;
 };
 
-/// Returns the members within the search area around `center`, in the requested order. Unsorted
-/// results come in the order in which Redis visits the grid cells.
-[[nodiscard]] std::vector<GeoMatch> find_geo_matches(const GeoSearch& search,
-                                                     const GeoPoint& center,
-                                                     const std::vector<Element>& members);
-
-/// Visits the matches of a search in a sorted set. Of a large one, it reads only the grid cells
-/// around the search area. Returns false if the key exists but lacks the member at the centre.
+/// Visits the members of a sorted set within the search area, in the requested order. It reads only
+/// the grid cells around that area, and unsorted results come in the order in which Redis visits
+/// them. Returns false if the key exists but lacks the member at the centre.
 [[nodiscard]] bool search_area(Key& key, GeoSearch search,
                                FunctionRef<void(const GeoMatch&)> visit);
 

@@ -1,16 +1,15 @@
 #include "replication/types/hash/hash.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
 
-#include "replication/types/collections/collection_subset.h"
-#include "replication/types/collections/collection_type.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/data_type.h"
 #include "replication/types/floats.h"
 #include "replication/types/integers.h"
-#include "replication/types/items.h"
 #include "replication/types/packing.h"
-#include "replication/types/type_table.h"
 
 namespace kindred::types {
 namespace {
@@ -18,10 +17,6 @@ namespace {
 /// A number for each field. It is an expiry time, kNoFieldTtl or field_result::kMissing.
 using FieldTimes = std::map<std::string_view, int64_t>;
 static_assert(kNoFieldTtl == field_result::kNoTtl);
-
-int64_t as_field_time(uint64_t expire_at_ms) {
-  return expire_at_ms == 0 ? kNoFieldTtl : static_cast<int64_t>(expire_at_ms);
-}
 
 /// Returns what a request's time makes of a field's number.
 int64_t resulting_field_time(int64_t requested, uint64_t now_ms) {
@@ -35,28 +30,34 @@ int64_t field_change_for(int64_t time) {
                                         : field_change::kTtlSet;
 }
 
-std::vector<int64_t> field_times_of(std::span<const std::string_view> names, const State& state,
-                                    uint64_t now_ms) {
-  const ResolvedFields ttls(state);
-  std::vector<int64_t> times;
-  for (const auto& found : Elements(state, kTypeHash, now_ms).find(names)) {
-    times.push_back(found ? as_field_time(ttls.expire_at_ms(found->name)) : field_result::kMissing);
-  }
-  return times;
+/// Returns the TTL of a field, or nullopt if the field does not exist.
+std::optional<ResolvedField> live_field(const Elements& fields, std::string_view name) {
+  ResolvedField field;
+  bool exists = false;
+  fields.visit_versions(name, [&](const Sibling& version, bool is_alive) {
+    field.add(version);
+    exists = exists || is_alive;
+  });
+  return exists ? std::optional(field) : std::nullopt;
+}
+
+int64_t field_time_of(const Elements& fields, std::string_view name) {
+  const std::optional<ResolvedField> field = live_field(fields, name);
+  return field ? as_field_time(field->expire_at_ms()) : field_result::kMissing;
 }
 
 /// Deletes the fields that are to be missing, and replaces the TTL records of the others. Removing
 /// a TTL also writes a record, so that it wins over an earlier HEXPIRE that it has not seen.
-void store_field_times(const FieldTimes& times, State* state) {
-  erase_siblings(*state, [&times](const Sibling& sibling) {
-    const auto found = sibling.type == kTypeHash ? times.find(field_name_of(sibling)) : times.end();
-    return found != times.end() &&
-           (is_ttl_record(sibling) || found->second == field_result::kMissing);
-  });
+void store_field_times(const FieldTimes& times, ElementEditor& editor) {
   for (const auto& [name, time] : times) {
+    const bool deletes = time == field_result::kMissing;
+    editor.visit_versions(name, [&](const Sibling& version, bool) {
+      if (deletes || is_ttl_record(version)) {
+        editor.erase_version(version);
+      }
+    });
     if (time != field_result::kMissing) {
-      state->siblings.push_back(
-          new_ttl_record(name, {time == kNoFieldTtl ? 0 : static_cast<uint64_t>(time)}));
+      editor.add(new_ttl_record(name, {time == kNoFieldTtl ? 0 : static_cast<uint64_t>(time)}));
     }
   }
 }
@@ -80,21 +81,13 @@ int64_t result_of_expire(int64_t time, uint64_t conditions, int64_t current, int
   return wanted == field_result::kMissing ? field_result::kDeleted : field_result::kChanged;
 }
 
-std::vector<std::string_view> names_of_fields(std::span<const Element> fields) {
-  std::vector<std::string_view> names;
-  for (const Element& field : fields) {
-    names.push_back(field.name);
-  }
-  return names;
-}
-
-bool meets_set_conditions(uint64_t conditions, std::span<const Element> fields, const State& state,
-                          uint64_t now_ms, bool has_key) {
+bool meets_set_conditions(uint64_t conditions, std::span<const Element> fields,
+                          const Elements& stored, bool has_key) {
   if (conditions == 0) {
     return true;
   }
-  const auto missing = static_cast<size_t>(std::ranges::count(
-      field_times_of(names_of_fields(fields), state, now_ms), field_result::kMissing));
+  const auto missing = static_cast<size_t>(std::ranges::count_if(
+      fields, [&stored](const Element& field) { return !stored.find(field.name); }));
   const uint64_t met = (has_key ? field_flag::kIfKeyPresent : field_flag::kIfKeyAbsent) |
                        (missing == 0 ? field_flag::kIfAllExist : 0) |
                        (missing == fields.size() ? field_flag::kIfNoneExists : 0);
@@ -102,22 +95,17 @@ bool meets_set_conditions(uint64_t conditions, std::span<const Element> fields, 
 }
 
 /// Writes values without changing their TTLs, as HINCRBY does.
-void put_fields_keeping_ttls(std::span<const Element> fields, State* state, uint64_t now_ms,
-                             const MutationLimits& limits) {
+void put_fields_keeping_ttls(std::span<const Element> fields, ElementEditor& editor) {
   std::map<std::string_view, FieldTtl> kept;
-  if (const ResolvedFields ttls(*state); !ttls.all().empty()) {
-    const auto found = Elements(*state, kTypeHash, now_ms).find(names_of_fields(fields));
-    for (size_t i = 0; i < fields.size(); ++i) {
-      const ResolvedField* field = found[i] ? ttls.find(fields[i].name) : nullptr;
-      if (field != nullptr && field->ttl()) {
-        // The TTL keeps the time at which it was set, so that a concurrent change of it wins.
-        kept[fields[i].name] = {field->expire_at_ms(), field->ttl()->set_at};
-      }
+  for (size_t i = 0; i < fields.size() && editor.has_field_ttls(); ++i) {
+    if (const auto field = live_field(editor, fields[i].name); field && field->ttl()) {
+      // The TTL keeps the time at which it was set, so that a concurrent change of it wins.
+      kept[fields[i].name] = {field->expire_at_ms(), field->ttl()->set_at};
     }
   }
-  put_elements(state, kTypeHash, fields, now_ms, keeps_order(kTypeHash, *state, limits));
+  editor.put(fields);
   for (const auto& [name, ttl] : kept) {
-    state->siblings.push_back(new_ttl_record(name, ttl));
+    editor.add(new_ttl_record(name, ttl));
   }
 }
 
@@ -167,14 +155,14 @@ size_t dispose_of_expired(uint64_t until_ms, bool retires, State* state) {
 }
 
 /// Each field of a hash is an element with a name and a value.
-class HashType final : public CollectionType {
+class HashType final : public DataType {
  public:
   HashType()
-      : CollectionType({.tag = kTypeHash,
-                        .name = "hash",
-                        .has_values = true,
-                        .has_fields = true,
-                        .ordered_elements_max = kCompactElementsMax}) {}
+      : DataType({.tag = kTypeHash,
+                  .name = "hash",
+                  .has_values = true,
+                  .has_fields = true,
+                  .ordered_elements_max = kCompactElementsMax}) {}
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {
     if (!fits_listpack(elements(state, now_ms), kCompactElementsMax)) {
@@ -190,7 +178,7 @@ class HashType final : public CollectionType {
   bool is_counted(const Sibling& element) const override { return !is_ttl_record(element); }
 
   bool is_same_element(const Sibling& a, const Sibling& b) const override {
-    return !is_ttl_record(a) && !is_ttl_record(b) && CollectionType::is_same_element(a, b);
+    return !is_ttl_record(a) && !is_ttl_record(b) && DataType::is_same_element(a, b);
   }
 };
 
@@ -202,62 +190,37 @@ const DataType& hash_type() {
 }
 
 std::vector<int64_t> Hash::expiry_times(Names names) {
-  const KeyPart part =
-      key_.read(type_, [&](CollectionSubset& some) { return some.add_names(names); });
-  return field_times_of(names, part.state(), key_.now_ms());
-}
-
-Value Hash::contents_with_expiries() {
-  const KeyPart part =
-      key_.read(type_, [](CollectionSubset& some) { return some.add_all_alive(); });
-  const ResolvedFields ttls(part.state());
-  ItemWriter items;
+  const Elements fields = key_.read(type_);
   std::vector<int64_t> times;
-  for (const Element& field : hash_type().ordered_elements(part.state(), key_.now_ms())) {
-    items.add(field.name);
-    items.add(field.value);
-    times.push_back(as_field_time(ttls.expire_at_ms(field.name)));
+  for (const std::string_view name : names) {
+    times.push_back(field_time_of(fields, name));
   }
-  if (std::ranges::any_of(times, [](int64_t time) { return time != kNoFieldTtl; })) {
-    items.add(encode_field_numbers(times));
-  }
-  return items.take();
+  return times;
 }
 
 bool Hash::update(
     std::string_view name,
     FunctionRef<std::optional<std::string>(std::optional<std::string_view>)> compute) {
-  const auto apply = [&](State* state, const MutationLimits& limits) {
-    const auto found = Elements(*state, type_, key_.now_ms()).find(name);
+  return key_.write(type_, [&](ElementEditor& editor, const MutationLimits& limits) {
+    const auto found = editor.find(name);
     const auto value = compute(found ? std::optional(found->value) : std::nullopt);
     if (!value) {
       return false;
     }
     const Element field{name, *value};
-    if (!has_room_for(key_, type_, {&field, 1}, *state, limits)) {
+    if (!has_room_for(key_, {&field, 1}, editor, limits)) {
       return false;
     }
-    put_fields_keeping_ttls({&field, 1}, state, key_.now_ms(), limits);
+    put_fields_keeping_ttls({&field, 1}, editor);
     return true;
-  };
-  return key_.write({type_,
-                     [&](CollectionSubset& some) {
-                       return some.add_names({&name, 1});
-                     },
-                     apply});
+  });
 }
 
 bool Hash::put_if_absent(const Element& field) {
-  const auto apply = [&](State* state, const MutationLimits& limits) {
-    return !Elements(*state, type_, key_.now_ms()).find(field.name) &&
-           has_room_for(key_, type_, {&field, 1}, *state, limits) &&
-           put_elements(state, type_, {&field, 1}, key_.now_ms()) > 0;
-  };
-  return key_.write({type_,
-                     [&](CollectionSubset& some) {
-                       return some.add_names_of({&field, 1});
-                     },
-                     apply});
+  return key_.write(type_, [&](ElementEditor& editor, const MutationLimits& limits) {
+    return !editor.find(field.name) && has_room_for(key_, {&field, 1}, editor, limits) &&
+           editor.put({&field, 1}) > 0;
+  });
 }
 
 std::optional<int64_t> Hash::increment(std::string_view name, int64_t by) {
@@ -293,58 +256,50 @@ std::optional<std::string> Hash::increment_by_float(std::string_view name, long 
 int64_t Hash::expire(Names names, int64_t time, uint64_t conditions,
                      std::vector<int64_t>* results) {
   const int64_t wanted = resulting_field_time(time, key_.now_ms());
-  const auto apply = [&](State* state, const MutationLimits&) {
-    *results = field_times_of(names, *state, key_.now_ms());
+  const auto apply = [&](ElementEditor& editor, const MutationLimits&) {
     FieldTimes changed;
-    for (size_t i = 0; i < names.size(); ++i) {
-      int64_t& result = (*results)[i];
-      result =
-          result_of_expire(time, conditions, changed.contains(names[i]) ? wanted : result, wanted);
-      if (result >= field_result::kChanged) {
-        changed[names[i]] = wanted;
+    results->clear();
+    for (const std::string_view name : names) {
+      const int64_t current = changed.contains(name) ? wanted : field_time_of(editor, name);
+      results->push_back(result_of_expire(time, conditions, current, wanted));
+      if (results->back() >= field_result::kChanged) {
+        changed[name] = wanted;
       }
     }
-    store_field_times(changed, state);
+    store_field_times(changed, editor);
     return !changed.empty();
   };
-  return key_.write({type_, [&](CollectionSubset& some) { return some.add_names(names); }, apply})
-             ? field_change_for(wanted)
-             : 0;
+  return key_.write(type_, apply) ? field_change_for(wanted) : 0;
 }
 
 int64_t Hash::set_expiring(std::span<const Element> fields, int64_t time, uint64_t conditions) {
-  const uint64_t now_ms = key_.now_ms();
   int64_t changes = field_change::kValueSet;
-  const auto apply = [&](State* state, const MutationLimits& limits) {
-    const bool has_key = limits.omitted.any_alive() || is_collection(*state, now_ms);
-    if (!has_room_for(key_, type_, fields, *state, limits) ||
-        !meets_set_conditions(conditions, fields, *state, now_ms, has_key)) {
+  const auto apply = [&](ElementEditor& editor, const MutationLimits& limits) {
+    if (!has_room_for(key_, fields, editor, limits) ||
+        !meets_set_conditions(conditions, fields, editor, !editor.is_new_key)) {
       return false;
     }
     if (time == kKeepFieldTtl) {
-      put_fields_keeping_ttls(fields, state, now_ms, limits);
+      put_fields_keeping_ttls(fields, editor);
       return true;
     }
-    put_elements(state, type_, fields, now_ms, keeps_order(type_, *state, limits));
-    if (time == kNoFieldTtl) {
-      return true;
-    }
-    const int64_t wanted = resulting_field_time(time, now_ms);
-    FieldTimes times;
-    for (const Element& field : fields) {
-      times[field.name] = wanted;
-    }
-    store_field_times(times, state);
-    changes |= field_change_for(wanted);
-    if (!has_key && wanted == field_result::kMissing) {
+    const int64_t wanted = resulting_field_time(time, key_.now_ms());
+    if (wanted != field_result::kMissing) {
+      editor.put(fields);
+    } else if (editor.is_new_key) {
       key_.add_effects(effect::kCreated | effect::kRemoved);  // Redis emits both events.
+    }
+    if (time != kNoFieldTtl) {
+      FieldTimes times;
+      for (const Element& field : fields) {
+        times[field.name] = wanted;
+      }
+      store_field_times(times, editor);
+      changes |= field_change_for(wanted);
     }
     return true;
   };
-  return key_.write(
-             {type_, [&](CollectionSubset& some) { return some.add_names_of(fields); }, apply})
-             ? changes
-             : 0;
+  return key_.write(type_, apply) ? changes : 0;
 }
 
 std::string encode_field_numbers(std::span<const int64_t> numbers) {
@@ -365,49 +320,46 @@ std::vector<int64_t> field_expiries_in(Names items) {
   return times;
 }
 
-void apply_field_expiries(std::span<const std::string_view> items, State* state, uint64_t now_ms) {
-  const std::vector<int64_t> given = field_expiries_in(items);
+void restore_fields(std::span<const Element> fields, std::span<const int64_t> expiries,
+                    ElementEditor& editor, uint64_t now_ms) {
   FieldTimes times;
-  for (size_t i = 0; i < given.size(); ++i) {
-    if (given[i] != kNoFieldTtl) {
-      times[items[2 * i]] = resulting_field_time(given[i], now_ms);
+  for (size_t i = 0; i < expiries.size(); ++i) {
+    if (expiries[i] != kNoFieldTtl) {
+      times[fields[i].name] = resulting_field_time(expiries[i], now_ms);
     }
   }
-  if (!times.empty()) {
-    store_field_times(times, state);
-  }
+  std::vector<Element> alive;
+  std::ranges::copy_if(fields, std::back_inserter(alive), [&times](const Element& field) {
+    const auto found = times.find(field.name);
+    return found == times.end() || found->second != field_result::kMissing;
+  });
+  editor.put(alive);
+  store_field_times(times, editor);
 }
 
-void select_expired_fields(const Operation& operation, CollectionSubset& subset) {
-  const Collection& all = subset.source();
+State expired_fields_of(const Operation& operation, const Collection& all, size_t* other_fields) {
   const FieldExpiryIndex& index = all.field_expiries();
   const size_t first = operation.has_flag(op_flag::kOnlyRetire) ? index.leftovers() : 0;
-  const size_t end = index.first_unexpired(all.secondary(), operation.expire_at_ms);
-  subset.add_expiring_fields(first, std::min(end - first, kExpiredFieldsPerRequest));
+  const size_t due = index.first_unexpired(all.secondary(), operation.expire_at_ms);
+  const size_t end = std::min(due, first + kExpiredFieldsPerRequest);
+  *other_fields = all.count_at(kRetiredFieldMs) - (end - std::min<size_t>(end, index.leftovers()));
+  return all.expiring_fields(first, end - first);
 }
 
-Mutation remove_expired_fields(const Operation& operation, State state,
-                               const OmittedElements& omitted, uint64_t now_ms) {
-  const size_t versions_before = unretired_versions(state, now_ms);
+Outcome remove_expired_fields(const Operation& operation, State* state, size_t other_fields,
+                              uint64_t now_ms) {
+  const size_t versions_before = unretired_versions(*state, now_ms);
   const size_t fields = dispose_of_expired(std::min(operation.expire_at_ms, now_ms),
-                                           operation.has_flag(op_flag::kOnlyRetire), &state);
-  Mutation mutation;
-  if (fields == 0) {
-    return mutation;
-  }
-  const size_t versions = unretired_versions(state, now_ms);
-  mutation.outcome.applied = true;
-  mutation.outcome.integer = fields >= kExpiredFieldsPerRequest ? field_removal::kMayHaveMore : 0;
+                                           operation.has_flag(op_flag::kOnlyRetire), state);
+  const size_t versions = unretired_versions(*state, now_ms);
+  Outcome outcome;
+  outcome.applied = fields > 0;
+  outcome.integer = fields >= kExpiredFieldsPerRequest ? field_removal::kMayHaveMore : 0;
   if (versions < versions_before) {
-    mutation.outcome.integer |=
-        field_removal::kExpired | (versions + omitted.count == 0 ? field_removal::kEmptied : 0);
+    outcome.integer |=
+        field_removal::kExpired | (versions + other_fields == 0 ? field_removal::kEmptied : 0);
   }
-  if (omitted.siblings == 0 && key_size(state).elements == 0) {
-    set_collection_expiry(&state, 0, now_ms);
-  }
-  mutation.effect = Mutation::Effect::kElements;
-  mutation.elements.left = std::move(state.siblings);
-  return mutation;
+  return outcome;
 }
 
 }  // namespace kindred::types

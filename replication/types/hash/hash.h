@@ -19,6 +19,11 @@ inline constexpr uint64_t kFieldExpiryMsMax = (uint64_t{1} << 48) - 1;
 inline constexpr int64_t kNoFieldTtl = -1;    // Removes the TTL.
 inline constexpr int64_t kKeepFieldTtl = -2;  // Leaves the TTL as it is.
 
+/// Converts a stored expiry time, in which 0 means none.
+constexpr int64_t as_field_time(uint64_t expire_at_ms) {
+  return expire_at_ms == 0 ? kNoFieldTtl : static_cast<int64_t>(expire_at_ms);
+}
+
 /// The conditions of a write.
 namespace field_flag {
 // For Hash::expire().
@@ -67,8 +72,6 @@ class Hash : public NamedElements {
 
   /// Returns each field's expiry time, kNoFieldTtl or field_result::kMissing.
   std::vector<int64_t> expiry_times(Names names);
-  /// Returns the items of contents_of().
-  Value contents_with_expiries();
 
   /// Executes HSETNX, and returns whether the field was new.
   bool put_if_absent(const Element& field);
@@ -93,14 +96,17 @@ class Hash : public NamedElements {
 /// The items of a whole hash are pairs of a name and a value. If any field has a TTL, one more item
 /// follows. Returns the times in that item, or nothing if it is absent.
 [[nodiscard]] std::vector<int64_t> field_expiries_in(Names items);
-/// Applies those times to the fields that have just been written from the items.
-void apply_field_expiries(Names items, State* state, uint64_t now_ms);
+/// Writes the fields of a whole hash, with those times.
+void restore_fields(std::span<const Element> fields, std::span<const int64_t> expiries,
+                    ElementEditor& editor, uint64_t now_ms);
 
-/// Selects the fields of a paged hash that a Modification::kRemoveExpiredFields handles.
-void select_expired_fields(const Operation& operation, CollectionSubset& subset);
-/// Computes such an operation, which unlike others also applies to a key that clients do not see.
-/// `omitted` must count all fields that are not retired.
-[[nodiscard]] Mutation remove_expired_fields(const Operation& operation, State state,
-                                             const OmittedElements& omitted, uint64_t now_ms);
+/// Returns the part of a paged hash that a Modification::kRemoveExpiredFields handles, and sets
+/// `other_fields` to the number of fields outside it that are not retired.
+[[nodiscard]] State expired_fields_of(const Operation& operation, const Collection& all,
+                                      size_t* other_fields);
+/// Executes such an operation, which unlike others also applies to a key that clients do not see.
+/// New TTL records have no dots yet.
+[[nodiscard]] Outcome remove_expired_fields(const Operation& operation, State* state,
+                                            size_t other_fields, uint64_t now_ms);
 
 }  // namespace kindred::types

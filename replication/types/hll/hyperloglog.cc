@@ -9,7 +9,6 @@
 
 #include "replication/causal/write.h"
 #include "replication/types/data_type.h"
-#include "replication/types/type_table.h"
 
 namespace kindred::types {
 
@@ -135,16 +134,29 @@ class IsLiveHyperLogLog {
   uint64_t now_ms_;
 };
 
+/// Replaces the versions that are newer than `last_kept` with `log`.
+void replace_hyperloglogs(const HyperLogLog& log, const Dot& last_kept,
+                          const IsLiveHyperLogLog& is_counted, ElementEditor& editor) {
+  for (const Sibling& sibling : editor.state().siblings) {
+    if (sibling.dot > last_kept && is_counted(sibling)) {
+      editor.erase_version(sibling);
+    }
+  }
+  editor.add(new_element(kTypeHyperLogLog, {log.payload(), {}}));
+}
+
 /// Stores a PFADD without rewriting the key's oldest versions, because their registers would then
 /// survive a concurrent DEL at another site. Returns false if it is time to combine all versions.
-bool add_as_own_version(Names elements, State* state, uint64_t now_ms, OtherSites other_sites) {
+bool add_as_own_version(Names elements, ElementEditor& editor, uint64_t now_ms,
+                        OtherSites other_sites) {
   constexpr size_t kKeptVersions = 8;
   constexpr uint64_t kKeptMs = 60'000;
-  const IsLiveHyperLogLog is_counted(*state, now_ms);
+  const State& state = editor.state();
+  const IsLiveHyperLogLog is_counted(state, now_ms);
   HyperLogLog added;
   size_t versions = 0;
   Dot last_kept;
-  for (const Sibling& sibling : state->siblings) {
+  for (const Sibling& sibling : state.siblings) {
     if (!is_counted(sibling)) {
       continue;
     }
@@ -161,10 +173,7 @@ bool add_as_own_version(Names elements, State* state, uint64_t now_ms, OtherSite
   for (const std::string_view argument : elements) {
     added.add(argument);
   }
-  erase_siblings(*state, [&](const Sibling& sibling) {
-    return sibling.dot > last_kept && is_counted(sibling);
-  });
-  state->siblings.push_back(new_element(kTypeHyperLogLog, {added.payload(), {}}));
+  replace_hyperloglogs(added, last_kept, is_counted, editor);
   return true;
 }
 
@@ -327,13 +336,14 @@ Value merged_hyperloglog(const State& state, uint64_t now_ms) {
 namespace {
 
 /// Adds the elements, or merges `source` if there is one.
-int64_t edit_hyperloglog(Names elements, std::optional<std::string_view> source, State* state,
-                         uint64_t now_ms, OtherSites other_sites) {
-  const IsLiveHyperLogLog is_counted(*state, now_ms);
+int64_t edit_hyperloglog(Names elements, std::optional<std::string_view> source,
+                         ElementEditor& editor, uint64_t now_ms, OtherSites other_sites) {
+  const State& state = editor.state();
+  const IsLiveHyperLogLog is_counted(state, now_ms);
   HyperLogLog log;
   bool is_changed = true;  // Creating the key counts as a change, even without elements.
   uint64_t string_expiry_ms = 0;
-  for (const Sibling& sibling : state->siblings) {
+  for (const Sibling& sibling : state.siblings) {
     if (!is_counted(sibling)) {
       continue;
     }
@@ -343,7 +353,7 @@ int64_t edit_hyperloglog(Names elements, std::optional<std::string_view> source,
     is_changed = false;
     string_expiry_ms = sibling.type == kTypeString ? sibling.expire_at_ms : 0;
   }
-  if (is_changed && state->has_live_sibling(now_ms)) {
+  if (is_changed && state.has_live_sibling(now_ms)) {
     return kNoHyperLogLog;
   }
   for (const std::string_view element : elements) {
@@ -355,25 +365,21 @@ int64_t edit_hyperloglog(Names elements, std::optional<std::string_view> source,
   if (!source && !is_changed) {
     return 0;
   }
-  if (other_sites != OtherSites::kNone && !source && strings_in(*state) == 0 &&
-      add_as_own_version(elements, state, now_ms, other_sites)) {
+  if (other_sites != OtherSites::kNone && !source && strings_in(state) == 0 &&
+      add_as_own_version(elements, editor, now_ms, other_sites)) {
     return 1;
   }
-  const std::string payload = log.payload();
-  erase_siblings(*state, is_counted);
-  if (string_expiry_ms != 0) {
-    set_collection_expiry(state, string_expiry_ms, now_ms);
-  }
-  state->siblings.push_back(new_element(kTypeHyperLogLog, {payload, {}}));
+  replace_hyperloglogs(log, Dot(), is_counted, editor);
+  editor.expire_at_ms = string_expiry_ms;
   return 1;
 }
 
 int64_t write_hyperloglog(Key& key, Names elements, std::optional<std::string_view> source) {
   int64_t result = 0;
-  key.write({kTypeHyperLogLog, kSelectAll, [&](State* state, const MutationLimits& limits) {
-               result = edit_hyperloglog(elements, source, state, key.now_ms(), limits.other_sites);
-               return result > 0;
-             }});
+  key.write(kTypeHyperLogLog, [&](ElementEditor& editor, const MutationLimits& limits) {
+    result = edit_hyperloglog(elements, source, editor, key.now_ms(), limits.other_sites);
+    return result > 0;
+  });
   return result;
 }
 
@@ -382,7 +388,10 @@ int64_t write_hyperloglog(Key& key, Names elements, std::optional<std::string_vi
 class HyperLogLogType final : public DataType {
  public:
   HyperLogLogType()
-      : DataType({.tag = kTypeHyperLogLog, .name = "string", .appears_as_string = true}) {}
+      : DataType({.tag = kTypeHyperLogLog,
+                  .name = "string",
+                  .is_collection = false,
+                  .appears_as_string = true}) {}
 
   Value as_string(const State& state, uint64_t now_ms) const override {
     return merged_hyperloglog(state, now_ms);

@@ -1,12 +1,20 @@
 #pragma once
 
+#include <cstdint>
+#include <string>
 #include <string_view>
 #include <vector>
 
 #include "replication/types/key.h"
-#include "replication/types/list/list_positions.h"
 
 namespace kindred::types {
+
+enum class ListEnd : uint8_t { kFirst = 0, kLast = 1 };
+
+/// Returns a short position (list sort key) between `before` and `after`. It lies close to the
+/// neighbour that `nearer` selects, which leaves space for later insertions on the other side.
+[[nodiscard]] std::string position_between(std::string_view before, std::string_view after,
+                                           ListEnd nearer);
 
 /// Typed access to a list. An element's name holds its bytes. As in Redis, negative indexes count
 /// from the tail. The methods follow the rules of Key.
@@ -14,7 +22,7 @@ class List {
  public:
   explicit List(Key& key) : key_(key) {}
 
-  size_t size();
+  size_t size() { return key_.read(kTypeList).size(); }
   /// Executes LRANGE.
   void visit_range(int64_t first, int64_t last, ElementVisitor visit);
 

@@ -1,23 +1,22 @@
-#include "replication/types/set/set.h"
+#include "replication/types/collections/named_elements.h"
 
 #include <algorithm>
 #include <vector>
 
-#include "replication/types/collections/collection_type.h"
+#include "replication/types/data_type.h"
 #include "replication/types/integers.h"
-#include "replication/types/type_table.h"
 
 namespace kindred::types {
 namespace {
 
 /// Each member of a set is an element with a name and no value.
-class SetType final : public CollectionType {
+class SetType final : public DataType {
  public:
   SetType()
-      : CollectionType({.tag = kTypeSet,
-                        .name = "set",
-                        .has_fields = true,
-                        .ordered_elements_max = kPackedElementsMax}) {}
+      : DataType({.tag = kTypeSet,
+                  .name = "set",
+                  .has_fields = true,
+                  .ordered_elements_max = kPackedElementsMax}) {}
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {
     constexpr size_t kIntegersMax = 512;  // The Redis default of set-max-intset-entries.
@@ -33,7 +32,7 @@ class SetType final : public CollectionType {
   }
 
   std::vector<Element> ordered_elements(const State& state, uint64_t now_ms) const override {
-    std::vector<Element> all = CollectionType::ordered_elements(state, now_ms);
+    std::vector<Element> all = DataType::ordered_elements(state, now_ms);
     sort_leading_integers(all);
     return all;
   }

@@ -1,7 +1,6 @@
 #include "replication/types/stream/stream.h"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include "replication/base/bytes.h"
@@ -42,6 +41,12 @@ std::string with_sortable_id(std::string key, const StreamId& id) {
   return key;
 }
 
+template <typename Id>
+struct Keyed {
+  Id id;
+  const Sibling* element;
+};
+
 /// Sorts by id and keeps only the last of any duplicates.
 template <typename Part>
 void put_in_order(std::vector<Part>& parts) {
@@ -55,8 +60,7 @@ void put_in_order(std::vector<Part>& parts) {
   parts.erase(parts.begin(), end.base());
 }
 
-}  // namespace
-
+/// Returns the id of a stream entry, or nullopt if the element is of another kind.
 std::optional<StreamId> entry_id(const Element& element) {
   PackedDecoder name(element.name);
   const bool is_entry = name.fixed<uint8_t>() == static_cast<uint8_t>(Kind::kEntry);
@@ -64,8 +68,148 @@ std::optional<StreamId> entry_id(const Element& element) {
   return is_entry && name.ok() && name.at_end() ? std::optional(id) : std::nullopt;
 }
 
-std::string metadata_name() {
-  return element_name_of(Kind::kMetadata);
+/// Returns the primary key of an element. The entries come first, by id. They are followed by the
+/// metadata, which XADD also writes, and then by the groups, the consumers by group, and the
+/// pending entries by group and id. The key of a group or a consumer equals its name.
+std::string stream_key(std::string_view name) {
+  PackedDecoder decoder(name);
+  const auto kind = static_cast<Kind>(decoder.fixed<uint8_t>());
+  if (kind == Kind::kMetadata || kind == Kind::kGroup || kind == Kind::kConsumer) {
+    return std::string(name);
+  }
+  std::string prefix =
+      kind == Kind::kPending ? name_in_group(kind, decoder.take_bytes()) : std::string(1, '\0');
+  const auto id = decoder.fixed<StreamId>();
+  const bool is_valid =
+      (kind == Kind::kEntry || kind == Kind::kPending) && decoder.ok() && decoder.at_end();
+  return is_valid ? with_sortable_id(std::move(prefix), id) : std::string(1, '\xff').append(name);
+}
+
+/// Returns the secondary key of a pending entry, which starts with the group's consumer_name()
+/// for an empty consumer. Each consumer's entries are adjacent and ordered by id.
+std::string owned_key(std::string_view group, std::string_view consumer, const StreamId& id) {
+  std::string key = consumer_name(group, {});
+  put_bytes(&key, consumer);
+  return with_sortable_id(std::move(key), id);
+}
+
+/// Decodes a pending entry and the name of its group, or returns nullopt for any other element.
+std::optional<PendingEntry> decode_pending(const Element& element, std::string_view* group) {
+  PackedDecoder name(element.name);
+  if (static_cast<Kind>(name.fixed<uint8_t>()) != Kind::kPending) {
+    return std::nullopt;
+  }
+  *group = name.take_bytes();
+  PackedDecoder value(element.value);
+  PendingEntry pending;
+  pending.id = name.fixed<StreamId>();
+  value.read(&pending.delivered_ms, &pending.deliveries);
+  pending.consumer = value.rest();
+  return name.ok() && name.at_end() && value.ok() ? std::optional(pending) : std::nullopt;
+}
+
+StreamConsumer decode_consumer(PackedDecoder& value) {
+  const auto seen_ms = value.fixed<uint64_t>();
+  return {seen_ms, value.at_end() ? seen_ms : value.fixed<uint64_t>()};
+}
+
+ElementRange keys_between(const ElementRange& index, std::string_view low, std::string high) {
+  return index.from(low).below(high.append(1, '\0'));
+}
+
+/// The prefix must have a byte other than 0xff.
+ElementRange keys_with_prefix(const ElementRange& index, std::string prefix) {
+  const ElementRange rest = index.from(prefix);
+  prefix.resize(prefix.find_last_not_of('\xff') + 1);
+  prefix.back() = static_cast<char>(prefix.back() + 1);
+  return rest.below(prefix);
+}
+
+/// A stream has one element for each entry, consumer group, consumer and pending entry, and one for
+/// its metadata. Its element limit is doubled so that every entry can be pending.
+class StreamType final : public DataType {
+ public:
+  StreamType()
+      : DataType({.tag = kTypeStream,
+                  .name = "stream",
+                  .has_values = true,
+                  .elements_max = 2 * kElementsMax,
+                  .encoding = "stream",
+                  .order = Index::kPrimary}) {}
+
+  /// Most elements are entries, which are usually in order already and need no sort keys.
+  std::vector<const Sibling*> sorted(const State& state, uint64_t now_ms) const override {
+    std::vector<Keyed<StreamId>> entries;
+    std::vector<Keyed<std::string>> others;
+    entries.reserve(state.siblings.size());
+    const ExpiryTimes expiry(state);
+    for (const Sibling& sibling : state.siblings) {
+      if (sibling.type != kTypeStream || !expiry.is_alive(sibling, now_ms)) {
+        continue;
+      }
+      const Element element = decode(sibling);
+      if (const std::optional<StreamId> id = entry_id(element)) {
+        entries.push_back({*id, &sibling});
+      } else {
+        others.push_back({stream_key(element.name), &sibling});
+      }
+    }
+    put_in_order(entries);
+    put_in_order(others);
+    std::vector<const Sibling*> leaf(entries.size() + others.size());
+    const auto rest = std::ranges::transform(entries, leaf.begin(), &Keyed<StreamId>::element).out;
+    std::ranges::transform(others, rest, &Keyed<std::string>::element);
+    return leaf;
+  }
+
+  bool can_restore(std::span<const std::string_view> items) const override {
+    StreamReader reader;
+    for (size_t i = 0; i + 1 < items.size(); i += 2) {
+      if (!reader.add({items[i], items[i + 1]})) {
+        return false;
+      }
+    }
+    return DataType::can_restore(items) && reader.finish().exists;
+  }
+
+  std::string name_key(std::string_view name) const override { return stream_key(name); }
+
+  std::string secondary_key(const Sibling& element) const override {
+    std::string_view group;
+    const auto pending = decode_pending(decode(element), &group);
+    return pending ? owned_key(group, pending->consumer, pending->id) : std::string();
+  }
+
+  bool is_counted(const Sibling& element) const override {
+    return entry_id(decode(element)).has_value();
+  }
+};
+
+}  // namespace
+
+const DataType& stream_type() {
+  static const StreamType type;
+  return type;
+}
+
+StreamEntry entry_of(const Element& element) {
+  return {entry_id(element).value_or(StreamId{}), element.value};
+}
+
+PendingEntry pending_of(const Element& element) {
+  std::string_view group;
+  return decode_pending(element, &group).value_or(PendingEntry{});
+}
+
+std::string_view group_name_of(const Element& element) {
+  return element.name.substr(sizeof(Kind));
+}
+
+StreamGroup group_record_of(const Element& element) {
+  StreamGroup group;
+  group.exists = true;
+  PackedDecoder(element.value).read(&group.last_id, &group.entries_read);
+  return group;
 }
 
 std::string entry_name(const StreamId& id) {
@@ -82,47 +226,6 @@ std::string consumer_name(std::string_view group, std::string_view consumer) {
 
 std::string pending_name(std::string_view group, const StreamId& id) {
   return name_in_group(Kind::kPending, group).append(bytes_of(id));
-}
-
-std::string stream_key(std::string_view name) {
-  PackedDecoder decoder(name);
-  const auto kind = static_cast<Kind>(decoder.fixed<uint8_t>());
-  if (kind == Kind::kMetadata || kind == Kind::kGroup || kind == Kind::kConsumer) {
-    return std::string(name);
-  }
-  std::string prefix =
-      kind == Kind::kPending ? name_in_group(kind, decoder.take_bytes()) : std::string(1, '\0');
-  const auto id = decoder.fixed<StreamId>();
-  const bool is_valid =
-      (kind == Kind::kEntry || kind == Kind::kPending) && decoder.ok() && decoder.at_end();
-  return is_valid ? with_sortable_id(std::move(prefix), id) : std::string(1, '\xff').append(name);
-}
-
-std::string owned_key(std::string_view group, std::string_view consumer, const StreamId& id) {
-  std::string key = consumer_name(group, {});
-  put_bytes(&key, consumer);
-  return with_sortable_id(std::move(key), id);
-}
-
-std::optional<PendingEntry> pending_of(const Element& element, std::string_view* group) {
-  PackedDecoder name(element.name);
-  if (static_cast<Kind>(name.fixed<uint8_t>()) != Kind::kPending) {
-    return std::nullopt;
-  }
-  const std::string_view its_group = name.take_bytes();
-  if (group != nullptr) {
-    *group = its_group;
-  }
-  PackedDecoder value(element.value);
-  PendingEntry pending;
-  pending.id = name.fixed<StreamId>();
-  value.read(&pending.delivered_ms, &pending.deliveries);
-  pending.consumer = value.rest();
-  return name.ok() && name.at_end() && value.ok() ? std::optional(pending) : std::nullopt;
-}
-
-StreamId last_delivered(const Element& group) {
-  return PackedDecoder(group.value).fixed<StreamId>();
 }
 
 std::optional<StreamId> id_after(const StreamId& id) {
@@ -153,31 +256,9 @@ std::optional<StreamId> id_from(std::string_view bytes) {
   return bytes.size() == sizeof(StreamId) ? std::optional(decoder.fixed<StreamId>()) : std::nullopt;
 }
 
-const PendingEntry* StreamGroup::find_pending(const StreamId& id) const {
-  const auto found = std::ranges::lower_bound(pending, id, {}, &PendingEntry::id);
-  return found != pending.end() && found->id == id ? &*found : nullptr;
-}
-
-bool Stream::is_acknowledged(const StreamId& id, const StreamGroup* acknowledging) const {
-  return std::ranges::all_of(groups, [&](const auto& named) {
-    const StreamGroup& group = named.second;
-    return id <= group.last_id && (&group == acknowledging || group.find_pending(id) == nullptr);
-  });
-}
-
 const StreamGroup* Stream::find_group(std::string_view name) const {
   const auto found = groups.find(name);
   return found == groups.end() ? nullptr : &found->second;
-}
-
-size_t Stream::index_of(const StreamId& id) const {
-  const auto found = std::ranges::lower_bound(entries, id, {}, &StreamEntry::id);
-  return static_cast<size_t>(found - entries.begin());
-}
-
-const StreamEntry* Stream::find_entry(const StreamId& id) const {
-  const size_t index = index_of(id);
-  return index < entries.size() && entries[index].id == id ? &entries[index] : nullptr;
 }
 
 int64_t Stream::entries_up_to(const StreamId& id) const {
@@ -244,35 +325,30 @@ bool StreamReader::add(const Element& element) {
   if (kind > Kind::kPending) {
     return false;
   }
-  if (parts_ == Parts::kEntries) {
-    return true;
-  }
   if (kind == Kind::kGroup) {
     StreamGroup& group = group_of(name.rest());
     group.exists = true;
     value.read(&group.last_id, &group.entries_read);
     return value.ok() && value.at_end();
   }
-  const std::string_view its_group = name.take_bytes();
+  std::string_view its_group = name.take_bytes();
   if (kind == Kind::kConsumer) {
     const std::string_view consumer = name.rest();
     if (name.ok()) {
-      const auto seen_ms = value.fixed<uint64_t>();
-      group_of(its_group).consumers[consumer] = {
-          seen_ms, value.at_end() ? seen_ms : value.fixed<uint64_t>()};
+      group_of(its_group).consumers[consumer] = decode_consumer(value);
     }
     return name.ok() && value.ok() && value.at_end();
   }
-  const auto pending = pending_of(element);
+  const auto pending = decode_pending(element, &its_group);
   if (pending) {
     group_of(its_group).pending.push_back(*pending);
   }
   return pending.has_value();
 }
 
-Stream StreamReader::finish(size_t omitted) {
+Stream StreamReader::finish(uint64_t length) {
   put_in_order(stream_.entries);
-  stream_.length = stream_.entries.size() + omitted;
+  stream_.length = std::max<uint64_t>(stream_.entries.size(), length);
   if (!stream_.entries.empty()) {
     stream_.exists = true;
     StreamMetadata& metadata = stream_.metadata;
@@ -297,19 +373,101 @@ Stream StreamReader::finish(size_t omitted) {
   return std::move(stream_);
 }
 
-Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts, size_t omitted) {
-  StreamReader reader(parts);
-  const ExpiryTimes expiry(state);
-  for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == kTypeStream && expiry.is_alive(sibling, now_ms)) {
-      reader.add(element_of(sibling));
-    }
+Stream read_stream(const State& state, uint64_t now_ms) {
+  StreamReader reader;
+  const Elements elements(state, kTypeStream, now_ms);
+  StreamIndex(elements).read_metadata(&reader);
+  elements.visit([&reader](const Element& element) { reader.add(element); });
+  return reader.finish();
+}
+
+void StreamIndex::read_metadata(StreamReader* reader) const {
+  elements_.visit_versions(element_name_of(Kind::kMetadata),
+                           [&](const Sibling& version, bool is_alive) {
+                             if (is_alive) {
+                               reader->add(element_of(version));
+                             }
+                           });
+  entries().take(1, /*from_end=*/true).for_each([&](const Element& entry) {
+    reader->add(elements_.keep(*entry.stored));
+  });
+}
+
+Stream StreamIndex::outline(bool with_first_entry) const {
+  StreamReader reader;
+  if (with_first_entry) {
+    entries().take(1).for_each(
+        [&](const Element& entry) { reader.add(elements_.keep(*entry.stored)); });
   }
-  return reader.finish(omitted);
+  read_metadata(&reader);
+  return reader.finish(elements_.size());
+}
+
+std::optional<StreamEntry> StreamIndex::find_entry(const StreamId& id) const {
+  const std::optional<Element> found = elements_.find(entry_name(id));
+  return found ? std::optional(StreamEntry{id, found->value}) : std::nullopt;
+}
+
+std::optional<StreamGroup> StreamIndex::find_group(std::string_view name) const {
+  const std::optional<Element> found = elements_.find(group_name(name));
+  return found ? std::optional(group_record_of(*found)) : std::nullopt;
+}
+
+std::optional<StreamConsumer> StreamIndex::find_consumer(std::string_view group,
+                                                         std::string_view name) const {
+  if (const std::optional<Element> found = elements_.find(consumer_name(group, name))) {
+    PackedDecoder value(found->value);
+    return decode_consumer(value);
+  }
+  const ElementRange its_pending = owned(group, name);
+  if (its_pending.empty()) {
+    return std::nullopt;
+  }
+  const uint64_t delivered_ms = pending_of(element_of(its_pending.at(0))).delivered_ms;
+  return StreamConsumer{delivered_ms, delivered_ms};
+}
+
+std::optional<PendingEntry> StreamIndex::find_pending(std::string_view group,
+                                                      const StreamId& id) const {
+  const std::optional<Element> found = elements_.find(pending_name(group, id));
+  return found ? std::optional(pending_of(*found)) : std::nullopt;
+}
+
+ElementRange StreamIndex::entries(const StreamId& from, const StreamId& to) const {
+  // The entries come first, so open bounds usually need no search.
+  const ElementRange all = elements_.index(Index::kPrimary);
+  const ElementRange lower = to == kHighestStreamId && !all.has_hidden_versions()
+                                 ? all.take(elements_.size())
+                                 : all.below(stream_key(entry_name(to)).append(1, '\0'));
+  return from.is_zero() ? lower : lower.from(stream_key(entry_name(from)));
+}
+
+ElementRange StreamIndex::groups() const {
+  return keys_with_prefix(elements_.index(Index::kPrimary), group_name({}));
+}
+
+ElementRange StreamIndex::consumers(std::string_view group) const {
+  return keys_with_prefix(elements_.index(Index::kPrimary), consumer_name(group, {}));
+}
+
+ElementRange StreamIndex::pending(std::string_view group, const StreamId& from,
+                                  const StreamId& to) const {
+  return keys_between(elements_.index(Index::kPrimary), stream_key(pending_name(group, from)),
+                      stream_key(pending_name(group, to)));
+}
+
+ElementRange StreamIndex::owned(std::string_view group) const {
+  return keys_with_prefix(elements_.index(Index::kSecondary), consumer_name(group, {}));
+}
+
+ElementRange StreamIndex::owned(std::string_view group, std::string_view consumer,
+                                const StreamId& from, const StreamId& to) const {
+  return keys_between(elements_.index(Index::kSecondary), owned_key(group, consumer, from),
+                      owned_key(group, consumer, to));
 }
 
 void StreamChange::put_metadata(const StreamMetadata& metadata) {
-  put_.push_back({metadata_name(),
+  put_.push_back({element_name_of(Kind::kMetadata),
                   pack_fields(metadata.last_id, metadata.entries_added, metadata.max_deleted_id)});
 }
 
@@ -334,34 +492,6 @@ void StreamChange::put_pending(std::string_view group, const PendingEntry& pendi
   put_.push_back({pending_name(group, pending.id), value.append(pending.consumer)});
 }
 
-void StreamChange::remove_entry(const StreamId& id) {
-  removed_.push_back(entry_name(id));
-}
-
-void StreamChange::remove_entries_below(const std::optional<StreamId>& id) {
-  lowest_kept_ = id.value_or(StreamId{});
-  keeps_no_entries_ = !id;
-}
-
-void StreamChange::remove_consumer(std::string_view group, std::string_view name) {
-  removed_.push_back(consumer_name(group, name));
-}
-
-void StreamChange::remove_pending(std::string_view group, const StreamId& id) {
-  removed_.push_back(pending_name(group, id));
-}
-
-bool StreamChange::remove_references(const Stream& stream, const StreamId& id) {
-  bool was_pending = false;
-  for (const auto& [name, group] : stream.groups) {
-    if (group.find_pending(id) != nullptr) {
-      remove_pending(name, id);
-      was_pending = true;
-    }
-  }
-  return was_pending;
-}
-
 ItemWriter StreamChange::items() const {
   ItemWriter items;
   for (const Part& part : put_) {
@@ -371,65 +501,30 @@ ItemWriter StreamChange::items() const {
   return items;
 }
 
-bool StreamChange::is_removed(const Element& element) const {
-  PackedDecoder name(element.name);
-  const auto kind = static_cast<Kind>(name.fixed<uint8_t>());
-  if (kind == Kind::kEntry && (keeps_no_entries_ || name.fixed<StreamId>() < lowest_kept_)) {
-    return true;
-  }
-  if (removed_group_ && kind >= Kind::kGroup) {
-    const std::string_view group = kind == Kind::kGroup ? name.rest() : name.take_bytes();
-    if (group == *removed_group_) {
-      return true;
-    }
-  }
-  return std::binary_search(removed_.begin(), removed_.end(), element.name, std::less<>());
-}
-
-OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLimits& limits) {
+OutcomeCode StreamChange::apply(ElementEditor& editor, const MutationLimits& limits) const {
+  bool adds_entries = false;
+  uint64_t bytes = editor.stored_bytes();
   for (const Part& part : put_) {
-    removed_.push_back(part.name);
+    if (static_cast<Kind>(part.name.front()) == Kind::kEntry) {
+      adds_entries = true;
+    } else {
+      editor.erase(part.name);
+    }
+    editor.add(new_element(kTypeStream, {part.name, part.value}));
+    bytes += part.name.size() + part.value.size();
   }
-  std::sort(removed_.begin(), removed_.end());
-  const ExpiryTimes expiry(*state);
-  const auto is_dropped = [&](const Sibling& sibling) {
-    return sibling.type == kTypeStream && expiry.is_alive(sibling, now_ms) &&
-           is_removed(element_of(sibling));
-  };
-  auto& siblings = state->siblings;
+  for (const auto& [dot, removed] : editor.removed()) {
+    bytes -= removed.value.size();
+  }
   // Changes that add no entries get twice the element limit. Pending entries count as elements, so
   // a consumer group could otherwise not read a stream that is at the limit.
-  const bool adds_entries = std::ranges::any_of(
-      put_, [](const Part& part) { return static_cast<Kind>(part.name.front()) == Kind::kEntry; });
   const size_t size_max = adds_entries ? kElementsMax : 2 * kElementsMax;
-  const size_t size_before = siblings.size() + limits.omitted.siblings;
-  if (size_before + put_.size() > size_max) {
-    const auto gone = std::ranges::count_if(siblings, is_dropped);
-    const size_t size = size_before - static_cast<size_t>(gone) + put_.size();
-    if (size > size_max && size > size_before) {
-      return OutcomeCode::kTooManyElements;
-    }
+  const size_t size = editor.stored_versions() - editor.removed().size() + put_.size();
+  if (size > std::max(size_max, editor.stored_versions())) {
+    return OutcomeCode::kTooManyElements;
   }
-  const size_t bytes = std::accumulate(
-      put_.begin(), put_.end(), size_t{0},
-      [](size_t sum, const Part& part) { return sum + part.name.size() + part.value.size(); });
-  const size_t stored = limits.omitted.bytes + value_bytes(*state);
-  if (!put_.empty() && bytes + stored > limits.value_bytes_max) {
-    const size_t gone =
-        std::accumulate(siblings.begin(), siblings.end(), size_t{0},
-                        [&is_dropped](size_t sum, const Sibling& sibling) {
-                          return sum + (is_dropped(sibling) ? sibling.value.size() : 0);
-                        });
-    const size_t left = stored - gone + bytes;
-    if (left > limits.value_bytes_max && left > stored) {
-      return OutcomeCode::kTooLong;
-    }
-  }
-  erase_siblings(*state, is_dropped);
-  for (const Part& part : put_) {
-    siblings.push_back(new_element(kTypeStream, {part.name, part.value}));
-  }
-  return OutcomeCode::kOk;
+  return bytes > std::max(limits.value_bytes_max, editor.stored_bytes()) ? OutcomeCode::kTooLong
+                                                                         : OutcomeCode::kOk;
 }
 
 }  // namespace kindred::types

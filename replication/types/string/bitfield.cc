@@ -1,9 +1,10 @@
 #include "replication/types/string/bitfield.h"
-#include "replication/types/packing.h"
 
 #include <algorithm>
 #include <functional>
 #include <utility>
+
+#include "replication/base/fields.h"
 
 namespace kindred::types {
 
@@ -56,31 +57,16 @@ BitfieldResult fitted(Wide number, const BitfieldOp& op) {
   return static_cast<int64_t>(as_integer(static_cast<uint64_t>(number), op));
 }
 
-Wide read_integer(const BitfieldOp& op, std::string_view bytes) {
-  return as_integer(read_bits(bytes, op.offset_bits, op.bits), op);
+std::string encode_list(const auto& values) {
+  std::string bytes;
+  codec::Writer{ByteWriter(&bytes)}.list(values, codec::kNoLimit);
+  return bytes;
 }
 
-BitfieldResult run_one(const BitfieldOp& op, std::string& bytes) {
-  const Wide old = read_integer(op, bytes);
-  if (!op.writes()) {
-    return static_cast<int64_t>(old);
-  }
-  const bool adds = op.kind == BitfieldOp::Kind::kIncrement;
-  // As in Redis, a negative value for an unsigned field is treated as a very large unsigned number,
-  // so OVERFLOW SAT stores the maximum instead of 0.
-  const Wide given = op.is_signed || adds ? Wide{op.value} : Wide{static_cast<uint64_t>(op.value)};
-  const BitfieldResult now = fitted(adds ? old + given : given, op);
-  if (!now) {
-    return std::nullopt;
-  }
-  write_bits(bytes, op.offset_bits, op.bits, static_cast<uint64_t>(*now));
-  return adds ? now : static_cast<int64_t>(old);
-}
-
-bool is_valid_field(const BitfieldOp& op) {
-  return op.kind <= BitfieldOp::Kind::kIncrement && op.overflow <= BitfieldOp::Overflow::kFail &&
-         op.bits >= 1 && op.bits <= (op.is_signed ? 64 : 63) &&
-         op.offset_bits <= kBitfieldOffsetMax;
+bool decode_list(std::string_view bytes, auto* values) {
+  codec::Reader io{ByteReader(bytes)};
+  io(*values);
+  return io.stream.complete();
 }
 
 /// Combines each byte of `target` with that of `source`, which is padded with zeros.
@@ -104,22 +90,21 @@ uint64_t bytes_written(std::span<const BitfieldOp> ops) {
   return bytes;
 }
 
-std::vector<BitfieldResult> run_bitfield(std::span<const BitfieldOp> ops, std::string* bytes) {
-  std::vector<BitfieldResult> results;
-  results.reserve(ops.size());
-  for (const BitfieldOp& op : ops) {
-    results.push_back(run_one(op, *bytes));
+BitfieldResult run_bitfield(const BitfieldOp& op, std::string& bytes) {
+  const Wide old = as_integer(read_bits(bytes, op.offset_bits, op.bits), op);
+  if (!op.writes()) {
+    return static_cast<int64_t>(old);
   }
-  return results;
-}
-
-std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops, std::string_view bytes) {
-  std::vector<BitfieldResult> results;
-  results.reserve(ops.size());
-  for (const BitfieldOp& op : ops) {
-    results.emplace_back(static_cast<int64_t>(read_integer(op, bytes)));
+  const bool adds = op.kind == BitfieldOp::Kind::kIncrement;
+  // As in Redis, a negative value for an unsigned field is treated as a very large unsigned number,
+  // so OVERFLOW SAT stores the maximum instead of 0.
+  const Wide given = op.is_signed || adds ? Wide{op.value} : Wide{static_cast<uint64_t>(op.value)};
+  const BitfieldResult now = fitted(adds ? old + given : given, op);
+  if (!now) {
+    return std::nullopt;
   }
-  return results;
+  write_bits(bytes, op.offset_bits, op.bits, static_cast<uint64_t>(*now));
+  return adds ? now : static_cast<int64_t>(old);
 }
 
 void BitCombination::add(std::string_view source) {
@@ -161,39 +146,19 @@ std::string BitCombination::finish() {
 }
 
 std::string encode_bitfield(std::span<const BitfieldOp> ops) {
-  std::string bytes;
-  for (const BitfieldOp& op : ops) {
-    put(&bytes, op.kind, op.overflow, op.is_signed, op.bits, op.offset_bits, op.value);
-  }
-  return bytes;
+  return encode_list(ops);
 }
 
 bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops) {
-  ops->clear();
-  PackedDecoder decoder(bytes);
-  while (decoder.ok() && !decoder.at_end()) {
-    BitfieldOp& op = ops->emplace_back();
-    decoder.read(&op.kind, &op.overflow, &op.is_signed, &op.bits, &op.offset_bits, &op.value);
-    decoder.expect(is_valid_field(op));
-  }
-  return decoder.ok();
+  return decode_list(bytes, ops);
 }
 
 std::string encode_results(std::span<const BitfieldResult> results) {
-  std::string bytes;
-  for (const BitfieldResult& result : results) {
-    put(&bytes, result);
-  }
-  return bytes;
+  return encode_list(results);
 }
 
 bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results) {
-  results->clear();
-  PackedDecoder decoder(bytes);
-  while (!decoder.at_end()) {
-    decoder.read(&results->emplace_back());
-  }
-  return decoder.ok();
+  return decode_list(bytes, results);
 }
 
 }  // namespace kindred::types

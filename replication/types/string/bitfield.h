@@ -9,6 +9,9 @@
 
 namespace kindred::types {
 
+/// The highest valid bit offset, which is the last bit of a 4 GiB string.
+inline constexpr uint64_t kBitfieldOffsetMax = (uint64_t{1} << 35) - 1;
+
 /// One BITFIELD operation on an integer within a string. SETBIT is represented as an operation on a
 /// one-bit integer. Bit 0 is the most significant bit of the first byte. Source:
 /// https://redis.io/commands/bitfield/.
@@ -29,11 +32,15 @@ struct BitfieldOp {
   BitfieldOp within_its_bytes() const {
     return {kind, overflow, is_signed, bits, offset_bits % 8, value};
   }
+  static void fields(auto& io, auto& self) {
+    io.choice(self.kind, Kind::kIncrement);
+    io.choice(self.overflow, Overflow::kFail);
+    io(self.is_signed, self.bits, self.offset_bits, self.value);
+    io.check(self.bits >= 1 && self.bits <= (self.is_signed ? 64 : 63) &&
+             self.offset_bits <= kBitfieldOffsetMax);
+  }
   friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;
 };
-
-/// The highest valid bit offset, which is the last bit of a 4 GiB string.
-inline constexpr uint64_t kBitfieldOffsetMax = (uint64_t{1} << 35) - 1;
 
 /// The result of one operation, or nullopt if it overflowed under OVERFLOW FAIL.
 using BitfieldResult = std::optional<int64_t>;
@@ -41,14 +48,9 @@ using BitfieldResult = std::optional<int64_t>;
 /// Returns the string length that the write operations need, or 0 if there are none.
 [[nodiscard]] uint64_t bytes_written(std::span<const BitfieldOp> ops);
 
-/// Applies the operations in order to `bytes`, which must be at least bytes_written() long. Bits
-/// beyond its end read as zero.
-[[nodiscard]] std::vector<BitfieldResult> run_bitfield(std::span<const BitfieldOp> ops,
-                                                       std::string* bytes);
-
-/// Runs read-only BITFIELD operations on `bytes`.
-[[nodiscard]] std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops,
-                                                        std::string_view bytes);
+/// Applies an operation to `bytes`, which must be at least bytes_written() long. Bits beyond its
+/// end read as zero.
+[[nodiscard]] BitfieldResult run_bitfield(const BitfieldOp& op, std::string& bytes);
 
 enum class BitwiseOp : uint8_t { kAnd, kOr, kXor, kNot, kDiff, kDiff1, kAndOr, kOne };
 

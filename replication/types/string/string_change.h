@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <string_view>
 #include <utility>
-#include <variant>
 
 #include "replication/ports/operation.h"
 
@@ -80,122 +79,66 @@ struct EditBits {
   std::string_view program;  // The output of encode_bitfield().
 };
 
-/// The visitor that writes a change into an Operation's fields. See pack_change().
-class Packing {
- public:
-  explicit Packing(Operation* operation) : operation_(*operation) {}
+inline void start_change(Modification modification, Operation* operation,
+                         std::string_view value = {}) {
+  operation->kind = OpKind::kModify;
+  operation->modification = modification;
+  operation->value = Value::borrowed(value);
+}
 
-  void operator()(ConditionalSet set) const {
-    name(Modification::kSet);
-    operation_.value = std::move(set.value);
-    operation_.expire_at_ms = set.expire_at_ms;
-    flag(op_flag::kIfAbsent, set.terms.if_absent);
-    flag(op_flag::kIfPresent, set.terms.if_present);
-    flag(op_flag::kReturnOld, set.terms.returns_old);
-    flag(op_flag::kKeepExpiry, set.terms.keeps_expiry);
-  }
-  void operator()(Delete removal) const {
-    name(removal.returns_old ? Modification::kGetDelete : Modification::kDelete);
-  }
-  void operator()(Append append) const {
-    name(Modification::kAppend);
-    operation_.value = Value::borrowed(append.tail);
-  }
-  void operator()(SetRange range) const {
-    name(Modification::kSetRange);
-    operation_.value = Value::borrowed(range.patch);
-    operation_.integer = range.offset;
-  }
-  void operator()(Increment increment) const {
-    name(Modification::kIncrement);
-    operation_.integer = increment.by;
-  }
-  void operator()(IncrementByFloat increment) const {
-    name(Modification::kIncrementByFloat);
-    operation_.value = Value::borrowed(increment.by);
-  }
-  void operator()(Expire expire) const {
-    name(Modification::kExpire);
-    operation_.expire_at_ms = expire.at_ms;
-    flag(op_flag::kExpireIfNone, expire.terms.if_none);
-    flag(op_flag::kExpireIfAny, expire.terms.if_any);
-    flag(op_flag::kExpireIfLater, expire.terms.if_later);
-    flag(op_flag::kExpireIfEarlier, expire.terms.if_earlier);
-    flag(op_flag::kReturnOld, expire.returns_old);
-  }
-  void operator()(Persist persist) const {
-    name(Modification::kPersist);
-    flag(op_flag::kReturnOld, persist.returns_old);
-  }
-  void operator()(EditBits edit) const {
-    name(Modification::kBitfield);
-    operation_.value = Value::borrowed(edit.program);
-  }
-
- private:
-  void name(Modification modification) const {
-    operation_.kind = OpKind::kModify;
-    operation_.modification = modification;
-  }
-  void flag(OpFlags bit, bool is_set) const {
-    if (is_set) {
-      operation_.flags |= bit;
-    }
-  }
-
-  Operation& operation_;
-};
+constexpr OpFlags flag_if(bool is_set, OpFlags bit) {
+  return is_set ? bit : 0;
+}
 
 }  // namespace string_change
 
-/// Encodes `change`, one of the string_change structs, into the fields of `operation`,
-/// which must not hold a change yet. The operation's key, quorum and existing flags are preserved.
-template <typename Change>
-void pack_change(Change change, Operation* operation) {
-  const string_change::Packing packing(operation);
-  packing(std::move(change));
-}
+// These encode a change into the fields of `operation`, which must not hold a change yet. The
+// operation's key, quorum and existing flags are preserved.
 
-/// Calls `visitor` with the string_change struct stored in `operation`, or std::monostate if it
-/// has none. No variant is constructed, which keeps INCR fast. Views point into the operation.
-template <typename Visitor>
-auto visit_change(const Operation& operation, const Visitor& visitor) {
-  using namespace string_change;
-  const auto has = [&operation](OpFlags bit) { return operation.has_flag(bit); };
-  switch (operation.modification) {
-    case Modification::kSet:
-      return visitor(ConditionalSet{.value = operation.value,
-                                    .expire_at_ms = operation.expire_at_ms,
-                                    .terms = {.if_absent = has(op_flag::kIfAbsent),
-                                              .if_present = has(op_flag::kIfPresent),
-                                              .returns_old = has(op_flag::kReturnOld),
-                                              .keeps_expiry = has(op_flag::kKeepExpiry)}});
-    case Modification::kDelete:
-      return visitor(Delete{});
-    case Modification::kGetDelete:
-      return visitor(Delete{.returns_old = true});
-    case Modification::kAppend:
-      return visitor(Append{.tail = operation.value.bytes()});
-    case Modification::kSetRange:
-      return visitor(SetRange{.offset = operation.integer, .patch = operation.value.bytes()});
-    case Modification::kIncrement:
-      return visitor(Increment{.by = operation.integer});
-    case Modification::kIncrementByFloat:
-      return visitor(IncrementByFloat{.by = operation.value.bytes()});
-    case Modification::kExpire:
-      return visitor(Expire{.at_ms = operation.expire_at_ms,
-                            .terms = {.if_none = has(op_flag::kExpireIfNone),
-                                      .if_any = has(op_flag::kExpireIfAny),
-                                      .if_later = has(op_flag::kExpireIfLater),
-                                      .if_earlier = has(op_flag::kExpireIfEarlier)},
-                            .returns_old = has(op_flag::kReturnOld)});
-    case Modification::kPersist:
-      return visitor(Persist{.returns_old = has(op_flag::kReturnOld)});
-    case Modification::kBitfield:
-      return visitor(EditBits{.program = operation.value.bytes()});
-    default:
-      return visitor(std::monostate{});
-  }
+inline void pack_change(string_change::ConditionalSet set, Operation* operation) {
+  using string_change::flag_if;
+  string_change::start_change(Modification::kSet, operation);
+  operation->value = std::move(set.value);
+  operation->expire_at_ms = set.expire_at_ms;
+  operation->flags |= flag_if(set.terms.if_absent, op_flag::kIfAbsent) |
+                      flag_if(set.terms.if_present, op_flag::kIfPresent) |
+                      flag_if(set.terms.returns_old, op_flag::kReturnOld) |
+                      flag_if(set.terms.keeps_expiry, op_flag::kKeepExpiry);
+}
+inline void pack_change(string_change::Delete removal, Operation* operation) {
+  string_change::start_change(
+      removal.returns_old ? Modification::kGetDelete : Modification::kDelete, operation);
+}
+inline void pack_change(string_change::Append append, Operation* operation) {
+  string_change::start_change(Modification::kAppend, operation, append.tail);
+}
+inline void pack_change(string_change::SetRange range, Operation* operation) {
+  string_change::start_change(Modification::kSetRange, operation, range.patch);
+  operation->operand = range.offset;
+}
+inline void pack_change(string_change::Increment increment, Operation* operation) {
+  string_change::start_change(Modification::kIncrement, operation);
+  operation->operand = increment.by;
+}
+inline void pack_change(string_change::IncrementByFloat increment, Operation* operation) {
+  string_change::start_change(Modification::kIncrementByFloat, operation, increment.by);
+}
+inline void pack_change(string_change::Expire expire, Operation* operation) {
+  using string_change::flag_if;
+  string_change::start_change(Modification::kExpire, operation);
+  operation->expire_at_ms = expire.at_ms;
+  operation->flags |= flag_if(expire.terms.if_none, op_flag::kExpireIfNone) |
+                      flag_if(expire.terms.if_any, op_flag::kExpireIfAny) |
+                      flag_if(expire.terms.if_later, op_flag::kExpireIfLater) |
+                      flag_if(expire.terms.if_earlier, op_flag::kExpireIfEarlier) |
+                      flag_if(expire.returns_old, op_flag::kReturnOld);
+}
+inline void pack_change(string_change::Persist persist, Operation* operation) {
+  string_change::start_change(Modification::kPersist, operation);
+  operation->flags |= string_change::flag_if(persist.returns_old, op_flag::kReturnOld);
+}
+inline void pack_change(string_change::EditBits edit, Operation* operation) {
+  string_change::start_change(Modification::kBitfield, operation, edit.program);
 }
 
 }  // namespace kindred::types

@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 #include <optional>
+#include <string>
 
 #include "replication/types/integers.h"
 
@@ -118,9 +119,8 @@ int64_t bit_position(const StringSource& string, const BitRange& range, bool is_
 
 BitfieldResult field_at(const StringSource& string, const BitfieldOp& field) {
   const uint64_t first = std::min(field.first_byte(), string.size);
-  const Value bytes = string.read(first, std::min(field.byte_count(), string.size - first));
-  const BitfieldOp local = field.within_its_bytes();
-  return read_bitfield({&local, 1}, bytes.bytes()).front();
+  std::string bytes(string.read(first, std::min(field.byte_count(), string.size - first)).bytes());
+  return run_bitfield(field.within_its_bytes(), bytes);
 }
 
 std::string_view encoding_of(const StringSource& string) {

@@ -12,20 +12,15 @@
 
 namespace kindred::types {
 
-class Collection;
-
 /// Encodes a score as an element value: a little-endian double.
 [[nodiscard]] std::string score_bytes(double score);
 /// Decodes a score. Returns 0 if the value is too short or NaN.
 [[nodiscard]] double score_of(std::string_view value);
 [[nodiscard]] bool is_score(std::string_view value);
 
-/// Returns the key of a member in a large sorted set's secondary index, which sorts by score and
+/// Returns the key of a member in a sorted set's secondary index, which sorts by score and
 /// then by name.
 [[nodiscard]] std::string score_key(double score, std::string_view name = {});
-
-/// Returns the score of a member of a large sorted set. It may throw pages::PageFault.
-[[nodiscard]] std::optional<double> find_score(const Collection& all, std::string_view name);
 
 /// A range of sorted set members, selected by rank, by score or lexicographically.
 struct SortedRange {

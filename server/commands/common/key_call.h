@@ -43,7 +43,7 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
     outcome_->events |= has_happened ? event.bit : 0;
   }
   /// Reports memory that the write keeps until it commits, besides its arguments.
-  void add_memory(uint64_t bytes) { outcome_->integer += static_cast<int64_t>(bytes); }
+  void add_memory(uint64_t bytes) { outcome_->memory_bytes += bytes; }
 
   /// Stores the reply in the outcome.
   void finish();

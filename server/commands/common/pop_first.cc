@@ -108,7 +108,7 @@ class PopFirst {
       candidates.pop_front();
       const Outcome popped = co_await execute(call_, pop_operation(key));
       const bool has_failed = popped.code != OutcomeCode::kOk;
-      if (!has_failed && popped.is_answered) {
+      if (!has_failed && popped.is_skipped) {
         // An earlier key has elements. Try them all, because their sizes may be read at stale
         // replicas.
         checked = key + 1;

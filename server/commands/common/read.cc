@@ -4,8 +4,8 @@
 
 #include <algorithm>
 #include "protocol/command/errors.h"
+#include "replication/types/data_type.h"
 #include "replication/types/string/bitfield.h"
-#include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
 
 namespace kindred::commands {

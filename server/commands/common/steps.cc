@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "replication/base/assert.h"
-#include "replication/types/collections/contents.h"
 #include "replication/types/collections/named_elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/items.h"
+#include "replication/types/key.h"
 #include "replication/types/packing.h"
 #include "server/commands/common/replies.h"
 

@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "replication/types/collections/collection_type.h"
+#include "replication/types/collections/named_elements.h"
+#include "replication/types/data_type.h"
 #include "replication/types/packing.h"
-#include "replication/types/set/set.h"
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred::commands {

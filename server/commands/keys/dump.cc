@@ -6,10 +6,9 @@
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
 #include "protocol/rdb/value_type.h"
-#include "protocol/record/dump.h"
-#include "replication/types/collections/contents.h"
 #include "replication/types/data_type.h"
 #include "replication/types/items.h"
+#include "replication/types/key.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
@@ -164,7 +163,7 @@ Restored decode_restored(const Value& payload, Replacement terms, const rdb::Con
   rdb::Contents contents;
   std::string_view items;
   rdb::DecodeError error = rdb::DecodeError::kNone;
-  if (uint8_t type = kTypeString; record::decode_native_dump(payload.bytes(), &type, &items)) {
+  if (uint8_t type = kTypeString; rdb::decode_native_dump(payload.bytes(), &type, &items)) {
     contents.type = type;
     contents.string = items;
     if (type != kTypeString &&

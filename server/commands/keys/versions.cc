@@ -127,9 +127,9 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
     // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
     // and keeps its value.
     if (collection->type != kTypeString) {
-      const size_t count = read.is_answered
+      const size_t count = read.is_abridged
                                ? static_cast<size_t>(read.integer)
-                               : types::data_type(collection->type).count(state, now_ms);
+                               : types::Elements(state, collection->type, now_ms).size();
       shown.back().value = Value::copied(std::to_string(count));
     }
   }
@@ -162,7 +162,7 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
 /// keep `of_field`, the versions of the requested field.
 ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_field) {
   State part;
-  if (!read.is_answered) {  // The read returned the full state, not just part of a collection.
+  if (!read.is_abridged) {  // The read returned the full state, not just part of a collection.
     ClientContext context = context_of_read(read.state);
     if (std::all_of(of_field.begin(), of_field.end(), [&context](const Sibling& version) {
           return context.covered.covers(version.dot);
@@ -466,7 +466,7 @@ class InspectKey final : public session::Task {
     }
     key.elements = resp::parse_int64(of_key.back().value.bytes());
     if (traits.has_fields && traits.has_values) {
-      key.are_conflicts_unknown = outcome.is_answered || key.elements > kSearchedElementsMax;
+      key.are_conflicts_unknown = outcome.is_abridged || key.elements > kSearchedElementsMax;
       if (!key.are_conflicts_unknown) {
         key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
       }

@@ -117,7 +117,7 @@ void Wait::ask(Call& call, size_t index) {
                     : call.session().write_history().has_sloppy_writes()
                         ? op_flag::kWholePartition | op_flag::kAwaitsHints
                         : op_flag::kWholePartition;
-  operation.set_replicas_wanted(attainable_);
+  operation.replicas_wanted = attainable_;
   if (call.spec().id == CommandId::kWaitaof) {
     operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
   }

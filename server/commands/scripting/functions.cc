@@ -6,7 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
-#include "protocol/rdb/functions.h"
+#include "protocol/rdb/payload.h"
 #include "protocol/resp/glob.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -114,10 +114,9 @@ void run_function_restore(Call& call) {
     return call.error(
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   }
-  std::string error;
-  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax, &error);
+  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax);
   if (!bodies) {
-    return call.error("ERR " + error);
+    return call.error("ERR " + bodies.error());
   }
   std::vector<std::shared_ptr<catalog::Library>> libraries;
   libraries.reserve(bodies->size());

@@ -8,7 +8,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
@@ -112,7 +112,7 @@ void xgroup_delconsumer(KeyCall& call) {
 void xack(KeyCall& call) {
   if (auto ids = parse_stream_ids(call, call.args().subspan(3), call.arg(2))) {
     types::ConsumerGroup group(call.key(), call.arg(2));
-    call.reply().integer(static_cast<int64_t>(group.acknowledge(std::move(*ids))));
+    call.reply().integer(static_cast<int64_t>(group.acknowledge(*ids)));
   } else if (!reject_ids_if_present(call, call.arg(2))) {
     call.reply().integer(0);
   }

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "protocol/resp/number.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/replies.h"
 
 namespace kindred::commands {

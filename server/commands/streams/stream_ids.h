@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "replication/types/stream/stream.h"
-#include "replication/types/stream/stream_entries.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/key_call.h"
 #include "server/session/call.h"
 

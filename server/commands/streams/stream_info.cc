@@ -6,7 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"

@@ -10,7 +10,7 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "replication/types/packing.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/key_wait.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
@@ -218,7 +218,7 @@ class ReadStreams {
       wait_->saw(key, outcome.state.highest_stamp());
     }
     memory_.add_value(outcome.value.size());
-    memory_.add(static_cast<uint64_t>(outcome.integer));
+    memory_.add(outcome.memory_bytes);
     if (outcome.value.bytes() != kNoEntries || (is_group_read() && ids_[key])) {
       results_[key] = outcome.value;
     }

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <map>
 #include <numeric>
-#include "replication/causal/actor.h"
+#include "replication/causal/dot.h"
 #include "replication/membership/changes/site_plan.h"
 #include "replication/ring/share.h"
 #include "replication/ring/walk.h"

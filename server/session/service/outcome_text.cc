@@ -1,7 +1,7 @@
 #include "server/session/service/outcome_text.h"
 
 #include "replication/ports/large_ports.h"
-#include "replication/types/collections/collection_type.h"
+#include "replication/types/data_type.h"
 #include "server/session/request_memory.h"
 #include "server/session/scripting/worker_scripts.h"
 

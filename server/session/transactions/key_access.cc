@@ -27,7 +27,7 @@ uint64_t written_bytes(const Operation& write) {
 /// Returns the byte offsets at which SETRANGE, SETBIT or BITFIELD writes.
 std::vector<uint64_t> edited_offsets(const Operation& write) {
   if (write.modification == Modification::kSetRange) {
-    return {static_cast<uint64_t>(write.integer)};
+    return {static_cast<uint64_t>(write.operand)};
   }
   std::vector<uint64_t> offsets;
   std::vector<types::BitfieldOp> ops;
@@ -253,9 +253,7 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
     last_partition_ = key.partition;
     last_written_.database = key.database;
     last_written_.name = key.key;
-    const bool is_command = operation.modification == Modification::kCommand;
-    memory_.add(kWriteOverheadBytes + key.key.size() +
-                static_cast<uint64_t>(is_command ? outcome.integer : 0));
+    memory_.add(kWriteOverheadBytes + key.key.size() + outcome.memory_bytes);
     memory_.add_value(written_bytes(operation));
   } else if (!request_.is_transaction && !request_.commands.front().script &&
              spec.has(commands::CommandFlag::kReadonly) && is_per_key(spec)) {

@@ -7,9 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "protocol/context/base64url.h"
 #include "protocol/context/context_codec.h"
-#include "protocol/record/client_context.h"
+#include "protocol/record/state_bytes.h"
 
 namespace kindred {
 

@@ -10,7 +10,7 @@ class LocalQuorums : public SiteCluster {
   Operation wait_for(int64_t replicas, const Dot& dot) {
     Operation wait = get();
     wait.kind = OpKind::kWaitForReplicas;
-    wait.set_replicas_wanted(replicas);
+    wait.replicas_wanted = replicas;
     wait.context.covered.add_dot(dot);
     wait.quorum.timeout_ms = 400;
     return wait;

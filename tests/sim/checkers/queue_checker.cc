@@ -16,8 +16,7 @@ namespace kindred::sim {
 std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_ms) {
   std::vector<std::string> jobs;
   if (type == kTypeStream) {
-    const types::Stream stream =
-        types::read_stream(state, now_ms, types::StreamReader::Parts::kAll);
+    const types::Stream stream = types::read_stream(state, now_ms);
     const types::StreamGroup* group = stream.find_group(kGroup);
     for (const types::StreamEntry& entry : stream.entries) {
       if (group == nullptr || entry.id > group->last_id) {

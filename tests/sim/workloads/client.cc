@@ -143,7 +143,7 @@ void Client::write(uint32_t key, OpKind kind, Modification modification) {
     operation.value = Value::copied(event.value);
   }
   if (modification == Modification::kIncrement) {
-    operation.integer = 1;
+    operation.operand = 1;
   } else if (modification == Modification::kSet) {
     operation.flags = op_flag::kIfAbsent;
   } else if (modification == Modification::kExpire) {

@@ -30,7 +30,7 @@ class CounterClient final : public WorkloadClient {
 
   void increment(size_t workload) {
     Request request = on(workload, 0, OpKind::kModify, Modification::kIncrement);
-    request.operation.integer = 1;
+    request.operation.operand = 1;
     if (is_in_hash_) {
       request.operation = calls::operation_for(
           request.operation.key,

@@ -102,7 +102,7 @@ class SerialClient final : public WorkloadClient {
         break;
       case kIncrement:
         operation.modification = Modification::kIncrement;
-        operation.integer = 1;
+        operation.operand = 1;
         break;
       case kPush:
         return on_elements(workload_, kListKey, {.what = What::kPush, .arguments = {token}});

@@ -210,7 +210,7 @@ class SessionClient final : public WorkloadClient {
   void wait_for_other_site(const Dot& dot) {
     const int64_t others = std::ssize(cluster_.nodes_of_site(site_));
     Request request = on(workload_, value_->key(), OpKind::kWaitForReplicas, Modification::kNone);
-    request.operation.set_replicas_wanted(others);
+    request.operation.replicas_wanted = others;
     request.operation.context.covered.add_dot(dot);
     cluster_.ask(node_, std::move(request), [this, others](Reply&& reply) {
       if (write_result_of(reply) == WriteResult::kAcked && reply.outcome.integer >= others) {

@@ -41,7 +41,7 @@ class TransferClient final : public WorkloadClient {
 
   void deposit(size_t workload, uint32_t key) {
     Request request = on(workload, key, OpKind::kModify, Modification::kIncrement);
-    request.operation.integer = 1;
+    request.operation.operand = 1;
     ask(
         workload, std::move(request), {adding(key, 1)},
         [](Call& call, const Reply& reply) {
@@ -53,7 +53,7 @@ class TransferClient final : public WorkloadClient {
 
   Program::Step increment(size_t workload, uint32_t key, int64_t amount) const {
     Program::Step step{on(workload, key, OpKind::kModify, Modification::kIncrement).operation};
-    step.operation.integer = amount;
+    step.operation.operand = amount;
     return step;
   }
 

@@ -148,7 +148,7 @@ class Node {
   static Operation modify(Modification what, int64_t integer = 0, std::string_view value = {}) {
     Operation made = operation(OpKind::kModify, value);
     made.modification = what;
-    made.integer = integer;
+    made.operand = integer;
     return made;
   }
 

@@ -308,7 +308,7 @@ TEST(Wait, CountsTheOtherReplicas) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kWaitForReplicas);
-  spread.integer = 1;
+  spread.replicas_wanted = 1;
   const ClientToken token = node.submit(spread);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   ASSERT_EQ(writes.size(), 2U);
@@ -322,7 +322,7 @@ TEST(Wait, CountsAllAcksIfTooManyAreRequested) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kWaitForReplicas);
-  spread.integer = 5;
+  spread.replicas_wanted = 5;
   const ClientToken token = node.submit(spread);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_FALSE(node.replied(token));
@@ -338,7 +338,7 @@ TEST(Wait, ReturnsThePartialCountOnTimeout) {
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   node.shard().set_alive(3, false, node.now);
   Operation spread = Node::operation(OpKind::kWaitForReplicas);
-  spread.integer = 2;
+  spread.replicas_wanted = 2;
   spread.quorum.timeout_ms = 100;
   ClientToken token = node.submit(spread);
   node.ack(node.ports.take<Replicate>()[0]);
@@ -374,7 +374,7 @@ TEST(Wait, CountsOnlyReplicasOfTheWriteItWaitsFor) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   Operation spread = Node::operation(OpKind::kWaitForReplicas);
-  spread.integer = 2;
+  spread.replicas_wanted = 2;
   spread.context.covered.add_dot({stamp_ms_from(node.now, -5), 9});
   ClientToken token = node.submit(spread);
   for (const Sent& write : node.ports.take<Replicate>()) {

@@ -2,7 +2,7 @@
 
 #include <set>
 
-#include "replication/causal/actor.h"
+#include "replication/causal/dot.h"
 #include "replication/core/replicas/local_replicas.h"
 
 namespace kindred::core {

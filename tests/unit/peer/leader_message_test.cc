@@ -6,7 +6,7 @@
 
 #include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
-#include "protocol/record/block_tracing.h"
+#include "protocol/record/large_records.h"
 #include "tests/unit/peer/message_frames.h"
 #include "tests/unit/peer/recorded_wire.h"
 #include "tests/unit/peer/sample_entry.h"

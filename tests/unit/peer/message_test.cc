@@ -41,7 +41,7 @@ Operation some_operation() {
   operation.key = record::make_key("passed on", kPartitions);
   operation.value = Value::copied("patch");
   operation.expire_at_ms = 99;
-  operation.integer = -7;
+  operation.operand = -7;
   operation.quorum = {1, 2, 3, 4, 5, true, 600};
   operation.context.covered.raise(8, 9);
   operation.context.covered.add_dot({10, 11});
@@ -250,7 +250,7 @@ TEST_F(MessageTest, ForwardRoundTrips) {
   EXPECT_EQ(operation.value, operation_.value);
   EXPECT_FALSE(operation.value.is_owned());
   EXPECT_EQ(operation.expire_at_ms, operation_.expire_at_ms);
-  EXPECT_EQ(operation.integer, operation_.integer);
+  EXPECT_EQ(operation.operand, operation_.operand);
   EXPECT_EQ(operation.quorum.r, 1);
   EXPECT_EQ(operation.quorum.w, 2);
   EXPECT_EQ(operation.quorum.dw, 3);

@@ -7,9 +7,9 @@
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
-#include "protocol/record/block_tracing.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/key.h"
+#include "protocol/record/large_records.h"
 #include "replication/causal/write.h"
 
 namespace kindred {

@@ -1,4 +1,4 @@
-#include "protocol/rdb/crc64.h"
+#include "protocol/rdb/fields.h"
 
 #include <gtest/gtest.h>
 

@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "protocol/rdb/crc64.h"
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/payload.h"
 #include "replication/base/bytes.h"

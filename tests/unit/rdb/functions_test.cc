@@ -1,4 +1,3 @@
-#include "protocol/rdb/functions.h"
 
 #include <gtest/gtest.h>
 
@@ -24,9 +23,8 @@ std::string redis_payload() {
 }
 
 TEST(RdbFunctions, DecodesARedisPayload) {
-  std::string error;
-  const auto libraries = decode_functions(redis_payload(), kBytesMax, &error);
-  ASSERT_TRUE(libraries) << error;
+  const auto libraries = decode_functions(redis_payload(), kBytesMax);
+  ASSERT_TRUE(libraries) << libraries.error();
   EXPECT_EQ(*libraries, std::vector<std::string>{
                             "#!lua name=lib\n"
                             "redis.register_function('f', function(keys, args) return 1 end)\n"
@@ -37,47 +35,42 @@ TEST(RdbFunctions, DecodesThePayloadOfALaterRedis) {
   std::string payload = redis_payload();
   payload.resize(payload.size() - kFooterBytes);
   end_payload(12, &payload);
-  std::string error;
-  EXPECT_TRUE(decode_functions(payload, kBytesMax, &error)) << error;
+  EXPECT_TRUE(decode_functions(payload, kBytesMax));
 }
 
 TEST(RdbFunctions, RoundTrips) {
   const std::string large(100'000, 'x');
   const std::array<std::string_view, 3> libraries = {"one", large, "three"};
-  std::string error;
-  EXPECT_EQ(decode_functions(encode_functions(libraries), kBytesMax, &error),
+  EXPECT_EQ(decode_functions(encode_functions(libraries), kBytesMax).value(),
             std::vector<std::string>(libraries.begin(), libraries.end()));
   // The payload without libraries matches Redis's.
   EXPECT_EQ(encode_functions({}), from_hex("0a005d9b5c400f7fa2da"));
-  EXPECT_EQ(decode_functions(encode_functions({}), kBytesMax, &error), std::vector<std::string>{});
+  EXPECT_EQ(decode_functions(encode_functions({}), kBytesMax).value(), std::vector<std::string>{});
 }
 
 TEST(RdbFunctions, DecodesTheReleaseCandidateFormat) {
   // The body holds one library: its name, its engine, no description, and its code.
   const std::string body = std::string("\xf6\x01") + "a" + "\x03" + "LUA" + std::string(1, '\0') +
                            "\x04" + "code" + std::string("\x0a\0", 2);
-  std::string error;
-  EXPECT_EQ(decode_functions(body + from_hex("88b4e1904ad27069"), kBytesMax, &error),
+  EXPECT_EQ(decode_functions(body + from_hex("88b4e1904ad27069"), kBytesMax).value(),
             std::vector<std::string>{"#!LUA name=a\ncode"});
 }
 
 TEST(RdbFunctions, RefusesWhatWasAltered) {
   const std::string whole = redis_payload();
-  std::string error;
   for (size_t i = 0; i < whole.size(); ++i) {
     std::string altered = whole;
     altered[i] = static_cast<char>(altered[i] ^ 1);
-    EXPECT_FALSE(decode_functions(altered, kBytesMax, &error));
-    EXPECT_FALSE(decode_functions(whole.substr(0, i), kBytesMax, &error));
+    EXPECT_FALSE(decode_functions(altered, kBytesMax));
+    EXPECT_FALSE(decode_functions(whole.substr(0, i), kBytesMax));
   }
-  EXPECT_FALSE(decode_functions(whole, 20, &error)) << "it unpacks to more";
+  EXPECT_FALSE(decode_functions(whole, 20)) << "it unpacks to more";
 }
 
 // Without a limit, every two bytes of payload would allocate a string.
 TEST(RdbFunctions, ManyEmptyLibrariesAreRefused) {
   const std::vector<std::string_view> libraries(100'000);
-  std::string error;
-  EXPECT_FALSE(decode_functions(encode_functions(libraries), kBytesMax, &error));
+  EXPECT_FALSE(decode_functions(encode_functions(libraries), kBytesMax));
 }
 
 }  // namespace

@@ -6,9 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "protocol/rdb/crc64.h"
+#include "protocol/rdb/fields.h"
 #include "protocol/rdb/value_type.h"
-#include "protocol/record/dump.h"
 #include "protocol/resp/number.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/hash/hash.h"
@@ -69,7 +68,7 @@ std::string describe(const StreamGroup& group) {
 }
 
 std::string describe_stream(const Contents& contents) {
-  StreamReader reader(StreamReader::Parts::kAll);
+  StreamReader reader;
   ItemReader items(contents.items.bytes());
   for (size_t left = items.count() / 2; left > 0; --left) {
     const std::string_view name = *items.next();
@@ -269,7 +268,7 @@ TEST(NativeDump, IsUsedForATypeThatRedisLacks) {
   const std::string dumped = encode_payload(kNewType, "items");
   uint8_t type = 0;
   std::string_view value;
-  ASSERT_TRUE(record::decode_native_dump(dumped, &type, &value));
+  ASSERT_TRUE(rdb::decode_native_dump(dumped, &type, &value));
   EXPECT_EQ(type, kNewType);
   EXPECT_EQ(value, "items");
 }

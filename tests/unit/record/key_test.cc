@@ -115,7 +115,7 @@ TEST(KeyTest, HintsLieOutsideOfAllPartitions) {
       const StoredKeyRange range = partition_range(partition, 16);
       EXPECT_FALSE(range.begin <= hint && hint < range.end);
     }
-    const StoredKeyRange hints = all_hints_range();
+    const StoredKeyRange hints = kind_range(StoredKind::kHint);
     EXPECT_TRUE(hints.begin <= hint && hint < hints.end);
     EXPECT_FALSE(hints.begin <= copy && copy < hints.end);
   }
@@ -124,7 +124,8 @@ TEST(KeyTest, HintsLieOutsideOfAllPartitions) {
 TEST(KeyTest, ALogRecordIsStoredByPartitionAndNumber) {
   const std::string bytes = stored(KeyRef::log_record(1, 16, 258));
   EXPECT_EQ(bytes, std::string("\7\4\0\0\0\0\0\0\0\1\2\0", 12));
-  EXPECT_TRUE(all_log_records_range().begin <= bytes && bytes < all_log_records_range().end);
+  EXPECT_TRUE(kind_range(StoredKind::kLogRecord).begin <= bytes &&
+              bytes < kind_range(StoredKind::kLogRecord).end);
   KeyRef read;
   ASSERT_TRUE(decode_stored_key(bytes, 16, &read));
   EXPECT_EQ(read.hint_for, kLogRecords);

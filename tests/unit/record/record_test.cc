@@ -5,7 +5,6 @@
 #include <string>
 
 #include "protocol/record/hash.h"
-#include "protocol/record/hash_stream.h"
 #include "protocol/record/key.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/causal/write.h"

@@ -7,7 +7,7 @@
 
 #include "tests/unit/resp/parser_harness.h"
 
-#include "protocol/record/block_tracing.h"
+#include "protocol/record/large_records.h"
 
 namespace kindred {
 

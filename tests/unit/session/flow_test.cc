@@ -473,7 +473,7 @@ TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   ASSERT_EQ(asked(), 2U);
   EXPECT_EQ(service().asked()[1].operation.kind, OpKind::kWaitForReplicas);
   EXPECT_EQ(service().asked()[1].key, "k");
-  EXPECT_EQ(service().asked()[1].operation.integer, 2);
+  EXPECT_EQ(service().asked()[1].operation.replicas_wanted, 2);
   EXPECT_EQ(service().asked()[1].operation.quorum.timeout_ms, 100U);
   Outcome spread;
   spread.integer = 2;

@@ -64,7 +64,7 @@ TEST(Bitfield, ProgramsThatCameDamagedDoNothing) {
   for (const Damage damage : {Damage{0, 3}, Damage{1, 3}, Damage{2, 2}, Damage{3, 0}, Damage{3, 64},
                               Damage{3, 65}, Damage{11, 1}}) {
     std::string damaged = program;
-    damaged[damage.at] = damage.byte;
+    damaged[1 + damage.at] = damage.byte;  // The number of operations comes first.
     EXPECT_FALSE(decode_bitfield(damaged, &ops)) << damage.at;
     const Mutation result = run(modification(Modification::kBitfield, damaged), live("a"));
     EXPECT_EQ(result.effect, Mutation::Effect::kNothing);

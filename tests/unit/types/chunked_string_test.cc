@@ -34,7 +34,7 @@ class ChunkedStrings : public testing::Test {
     operation.modification = what;
     operation.flags = op_flag::kWantEffects;
     operation.value = Value::copied(value);
-    operation.integer = integer;
+    operation.operand = integer;
     return operation;
   }
   static Operation set(std::string_view value) { return modify(Modification::kNone, value); }

@@ -2,12 +2,13 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include <random>
 #include <set>
 
-#include "replication/types/collections/collection_subset.h"
 #include "replication/types/data_type.h"
-#include "replication/types/execution/read_answer.h"
+#include "replication/types/execution/read_reply.h"
 #include "tests/unit/types/random_requests.h"
 
 // A large `Collection` must behave like a `State` with the same contents.
@@ -78,7 +79,7 @@ class Twins {
   void compare() const {
     EXPECT_EQ(collection_.full_state(), state_);
     EXPECT_EQ(collection_.digest(), digest(state_));
-    EXPECT_EQ(collection_.count(), data_type(collection_.type()).count(state_, kNowMs));
+    EXPECT_EQ(collection_.count(), Elements(state_, collection_.type(), kNowMs).size());
     EXPECT_EQ(collection_.highest_dot(), state_.highest_dot());
   }
   const Collection& collection() const { return collection_; }
@@ -113,12 +114,11 @@ INSTANTIATE_TEST_SUITE_P(Collection, CollectionTypeTest,
                                            kTypeStream));
 
 TEST(Collection, RandomSamplesAreDistinct) {
-  const State state = with_elements(kTypeSet, 1000);
-  const Collection collection(state);
-  CollectionSubset subset(collection);
-  ASSERT_TRUE(subset.add_random(60, /*seed=*/1));
-  EXPECT_EQ(subset.state().siblings.size(), 60U);
-  EXPECT_EQ(subset.omitted().count, 940U);
+  StagedKey key(Collection(with_elements(kTypeSet, 1000)));
+  const Words taken =
+      reply_items(key.run(operation_of({"SPOP", "k", "60"}), staging_context(kNowMs, kActor)));
+  EXPECT_EQ(std::set(taken.begin(), taken.end()).size(), 60U);
+  EXPECT_EQ(key.collection()->count(), 940U);
 }
 
 TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {

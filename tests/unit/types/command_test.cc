@@ -86,13 +86,10 @@ TEST(CommandBytes, MalformedInputIsRejected) {
   const std::string whole = encoded(command);
   Command decoded;
   for (size_t size = 0; size < whole.size(); ++size) {
-    // The priority keys are optional, so the bytes before them are a command too.
-    EXPECT_EQ(decode_command(std::string_view(whole).substr(0, size), &decoded),
-              size == plain.size())
-        << size;
+    EXPECT_FALSE(decode_command(std::string_view(whole).substr(0, size), &decoded)) << size;
   }
   EXPECT_FALSE(decode_command(whole + "x", &decoded));
-  EXPECT_FALSE(decode_command("\xff\xff\xff\xff" + plain.substr(4), &decoded));
+  EXPECT_FALSE(decode_command("\xff\xff\xff\x7f" + plain.substr(1), &decoded));
   command.priority_keys[0].slot = kSlotCount;
   EXPECT_FALSE(decode_command(encoded(command), &decoded));
   expect_fails({}, unchecked_write(plain.substr(0, plain.size() - 1)), OutcomeCode::kStorageFailed);

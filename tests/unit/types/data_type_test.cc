@@ -5,7 +5,6 @@
 #include <string>
 
 #include "protocol/command/command_table.h"
-#include "replication/types/type_table.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/unit/types/random_requests.h"
 

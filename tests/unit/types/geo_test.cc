@@ -53,29 +53,22 @@ TEST(GeoHash, MeasuresAlongGreatCircles) {
 class Places {
  public:
   void add(const std::string& name, const GeoPoint& point) {
-    held_.push_back({name, score_bytes(geo_score(point))});
+    state_.siblings.push_back(new_element(kTypeSortedSet, {name, score_bytes(geo_score(point))}));
+    state_.siblings.back().dot = {state_.siblings.size(), 1};
   }
 
   /// Returns the matching names in result order, such as "a b".
   std::string find(const GeoSearch& search) const {
-    std::vector<Element> members;
-    members.reserve(held_.size());
-    for (const auto& [name, score] : held_) {
-      members.push_back({name, score});
-    }
+    Key key(state_, /*now_ms=*/0);
     std::string names;
-    for (const GeoMatch& match : find_geo_matches(search, search.center, members)) {
+    EXPECT_TRUE(search_area(key, search, [&names](const GeoMatch& match) {
       names += (names.empty() ? "" : " ") + std::string(match.element.name);
-    }
+    }));
     return names;
   }
 
  private:
-  struct Held {
-    std::string name;
-    std::string score;
-  };
-  std::vector<Held> held_;
+  State state_;
 };
 
 GeoSearch circle(const GeoPoint& center, double radius_km) {

@@ -51,7 +51,7 @@ inline Operation modification(Modification what, std::string_view value = {}, in
   operation.kind = OpKind::kModify;
   operation.modification = what;
   operation.value = Value::copied(value);
-  operation.integer = integer;
+  operation.operand = integer;
   return operation;
 }
 

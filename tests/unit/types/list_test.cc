@@ -3,7 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/list/list_positions.h"
+#include "replication/types/data_type.h"
+#include "replication/types/list/list.h"
 #include "tests/unit/types/key_replica.h"
 #include "tests/unit/types/nearly_full_key.h"
 
@@ -141,7 +142,7 @@ TEST(List, APositionFitsBetweenAnyTwo) {
     const auto at = std::find(order.begin(), order.end(), pivot) + (side == kAfter ? 1 : 0);
     order.insert(at, std::to_string(i));
     for (const Sibling& sibling : a.state.siblings) {
-      ASSERT_LE(list_position_of(sibling).size(), kPositionBytesMax);
+      ASSERT_LE(data_type(kTypeList).primary_key(sibling).size(), 255U);
     }
   }
   std::string expected;

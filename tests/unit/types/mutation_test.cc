@@ -262,42 +262,19 @@ TEST(OtherTypes, AreNotReadAsStrings) {
 
 auto fields_of(const Operation& operation) {
   return std::tuple(operation.kind, operation.modification, operation.flags,
-                    operation.value.bytes(), operation.expire_at_ms, operation.integer);
+                    operation.value.bytes(), operation.expire_at_ms, operation.operand);
 }
-
-using StringChange =
-    std::variant<string_change::ConditionalSet, string_change::Delete, string_change::Append,
-                 string_change::SetRange, string_change::Increment, string_change::IncrementByFloat,
-                 string_change::Expire, string_change::Persist, string_change::EditBits>;
-
-void pack_any(const StringChange& change, Operation* operation) {
-  std::visit([operation](const auto& one) { pack_change(one, operation); }, change);
-}
-
-/// A visitor that packs a change again and returns its variant index.
-struct Repacking {
-  Operation* into;
-
-  std::optional<size_t> operator()(std::monostate) const { return std::nullopt; }
-  std::optional<size_t> operator()(const StringChange& change) const {
-    pack_any(change, into);
-    return change.index();
-  }
-};
 
 // Nodes of other versions read these fields, so their layout must not change.
 TEST(StringChange, HasAStableWireLayout) {
   using namespace string_change;
   using What = Modification;
-  const auto check = [](const StringChange& change, What what, unsigned flags,
-                        std::string_view value, uint64_t expire_at_ms, int64_t integer) {
+  const auto check = [](const auto& change, What what, unsigned flags, std::string_view value,
+                        uint64_t expire_at_ms, int64_t integer) {
     Operation packed;
-    pack_any(change, &packed);
+    pack_change(change, &packed);
     EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<OpFlags>(flags),
                                             value, expire_at_ms, integer));
-    Operation again;
-    EXPECT_EQ(visit_change(packed, Repacking{&again}), change.index());
-    EXPECT_EQ(fields_of(again), fields_of(packed));
   };
   const Value value = Value::borrowed("v");
   check(ConditionalSet{value, 7, {.if_absent = true}}, What::kSet, op_flag::kIfAbsent, "v", 7, 0);
@@ -332,10 +309,7 @@ TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
 TEST(StringChange, OtherRequestsAreNotStringChanges) {
   for (const Modification what : {Modification::kNone, Modification::kProcedure,
                                   Modification::kCommand, Modification::kMigrate}) {
-    Operation operation;
-    operation.modification = what;
-    Operation again;
-    EXPECT_FALSE(visit_change(operation, Repacking{&again}).has_value());
+    EXPECT_EQ(run(modification(what), live("v")).outcome.code, OutcomeCode::kStorageFailed);
   }
 }
 

@@ -10,7 +10,8 @@ namespace {
 
 auto fields(const Outcome& of) {
   return std::tie(of.code, of.needed, of.seen, of.unmet, of.strict, of.has_value, of.applied,
-                  of.is_answered, of.effects, of.integer, of.dot, of.value, of.state, of.context);
+                  of.is_answered, of.is_abridged, of.is_skipped, of.memory_bytes, of.effects,
+                  of.integer, of.dot, of.value, of.state, of.context);
 }
 
 std::string encode(const Outcome& outcome) {
@@ -30,6 +31,8 @@ Outcome with_every_field() {
   outcome.strict = false;
   outcome.has_value = outcome.applied = outcome.is_answered = true;
   outcome.effects = effect::kCreated | effect::kUnchanged;
+  outcome.is_abridged = outcome.is_skipped = true;
+  outcome.memory_bytes = 300;
   outcome.integer = INT64_MIN;
   outcome.dot = {40, 4};
   outcome.value = Value::copied("value");
@@ -65,7 +68,7 @@ TEST(OutcomeBytes, IntegerReplyHasAStableFormat) {
   outcome.applied = true;
   outcome.integer = -2;
   EXPECT_EQ(hex(encode(outcome)),
-            "000005000000000000000000000000000000000000000000000000000000030000000000");
+            "00000500000000000000000000000000000000000000000000000000000003000000000000");
 }
 
 TEST(OutcomeBytes, MalformedInputIsRejected) {

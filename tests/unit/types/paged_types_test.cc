@@ -46,8 +46,8 @@ class PagedAndPacked {
     const Outcome actual = paged_.run(operation, context(1));
     const Outcome expected = packed_.run(operation, context(SIZE_MAX));
     const auto reply = [](const Outcome& of) {
-      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.events,
-                        of.value.bytes());
+      return std::tuple(of.code, of.integer, of.memory_bytes, of.applied, of.has_value, of.effects,
+                        of.events, of.value.bytes());
     };
     ASSERT_EQ(reply(actual), reply(expected));
     ASSERT_EQ(paged_.digest(), packed_.digest());

@@ -6,7 +6,7 @@
 
 #include "replication/base/function_ref.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 
 // Runs the server's Redis commands on a StagedKey, and makes their replies easy to compare.
 

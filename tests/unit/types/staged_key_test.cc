@@ -147,8 +147,8 @@ class RandomHistory {
     const Outcome actual = key_.run(operation, context_);
     const Outcome expected = reference_.run(operation, reference_context());
     const auto reply = [](const Outcome& of) {
-      return std::tuple(of.code, of.integer, of.applied, of.has_value, of.effects, of.events,
-                        of.dot.stamp, of.value.bytes());
+      return std::tuple(of.code, of.integer, of.memory_bytes, of.applied, of.has_value, of.effects,
+                        of.events, of.dot.stamp, of.value.bytes());
     };
     ASSERT_EQ(reply(actual), reply(expected));
     ASSERT_TRUE(key_.full_state() == reference_.head());
@@ -230,7 +230,7 @@ TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
     key.run(command(Modification::kExpire, kNowMs + 10), context);
     context.stamp_above = stamp_at_ms(kNowMs + 50) - 2;
     key.run(operation_of({"SADD", "k", "a", "b", "c"}), context);
-    EXPECT_EQ(data_type(kTypeSet).count(key.full_state(), kNowMs), size + 3);
+    EXPECT_EQ(Elements(key.full_state(), kTypeSet, kNowMs).size(), size + 3);
     EXPECT_FALSE(key.full_state().has_live_sibling(kNowMs + 51));
   }
 }
@@ -304,7 +304,7 @@ void expect_little_work(const Collection& all, const Words& words, size_t units_
   EXPECT_FALSE(outcome.value.bytes().starts_with('-')) << outcome.value.bytes();
 }
 
-TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
+TEST(PagedCollection, JobQueueCommandsTouchFewElements) {
   const Collection list(with_elements(kTypeList, 1000));
   expect_little_work(list, {"LPOP", "k"});
   expect_little_work(list, {"RPUSH", "k", "job"});

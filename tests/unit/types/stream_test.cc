@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
@@ -29,9 +29,7 @@ class StreamReplica : public KeyReplica {
     EXPECT_EQ(call({"XGROUP", "CREATE", "k", "group", "0", "MKSTREAM"}), "OK");
   }
 
-  Stream stream(uint64_t now_ms = kNowMs) const {
-    return read_stream(state, now_ms, StreamReader::Parts::kAll);
-  }
+  Stream stream(uint64_t now_ms = kNowMs) const { return read_stream(state, now_ms); }
   /// Returns the entry ids, such as "1-1 2-1".
   std::string ids(uint64_t now_ms = kNowMs) const {
     std::string text;

@@ -32,7 +32,7 @@ class ConcurrentTtl : public testing::Test {
     operation.kind = OpKind::kModify;
     operation.modification = modification;
     operation.expire_at_ms = expire_at_ms;
-    operation.integer = 1;
+    operation.operand = 1;
     run(key, operation);
   }
   void expire(StagedKey& key, uint64_t at_ms) { modify(key, Modification::kExpire, at_ms); }

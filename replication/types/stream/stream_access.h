@@ -4,10 +4,86 @@
 #include <span>
 #include <vector>
 
-#include "replication/types/stream/stream_entries.h"
-#include "replication/types/stream/stream_index.h"
+#include "replication/types/key.h"
+#include "replication/types/stream/stream.h"
 
 namespace kindred::types {
+
+// Typed access to the entries and the consumer groups of a stream. The functions follow the rules
+// of Key.
+
+enum class StreamError : uint8_t {
+  kNone,
+  kNoKey,
+  kNoGroup,
+  kGroupExists,
+  kIdTooLow,              // The id given to XADD is not above the last id.
+  kNoIdLeft,              // The stream has used the highest possible id.
+  kBelowTopEntry,         // The id given to XSETID is below the newest entry.
+  kEntriesAddedTooSmall,  // XSETID's ENTRIESADDED is below the stream's length.
+  kBelowDeletedEntry,     // The id given to XSETID is below the highest deleted id.
+};
+
+/// How a deletion treats the consumer groups: the options KEEPREF, DELREF and ACKED.
+enum class References : uint8_t { kKeep, kDrop, kOnlyAcknowledged };
+
+/// The trimming options of XADD and XTRIM.
+struct StreamTrim {
+  enum class By : uint8_t { kNothing, kLength, kId };
+  By by = By::kNothing;
+  /// The "~" option. Entries are then removed in multiples of 100, unless the stream is trimmed to
+  /// nothing.
+  bool is_approximate = false;
+  uint64_t length = 0;
+  StreamId id;
+  uint64_t limit = 0;  // The LIMIT for "~", or 0 for none.
+  References references = References::kKeep;
+
+  /// Returns whether a trim with the ACKED option goes on to the entry `next`, when it has removed
+  /// `removed` of the stream's `size` entries.
+  bool reaches(const StreamId& next, size_t removed, size_t size) const {
+    return (limit == 0 || removed < limit) &&
+           (by == By::kLength ? size - removed > length : by == By::kId && next < id);
+  }
+};
+
+/// The id argument of XADD.
+struct IdToAdd {
+  StreamId id;
+  bool is_any = false;            // The id "*".
+  bool has_any_sequence = false;  // An id such as "5-*".
+};
+
+struct AddedEntry {
+  StreamError error = StreamError::kNone;
+  StreamId id = {};
+  bool has_trimmed = false;
+};
+
+/// What XDELEX and XACKDEL reply for one id.
+enum class EntryDeletion : int8_t { kNotFound = -1, kDeleted = 1, kStillNeeded = 2 };
+
+/// The arguments of XSETID.
+struct StreamSetIdArgs {
+  StreamId last_id;
+  int64_t entries_added = -1;  // -1 keeps the current value.
+  StreamId max_deleted_id;     // 0-0 keeps the current value.
+};
+
+/// Visits up to `count` entries whose ids lie between the inclusive bounds.
+void visit_entries(Key& key, const StreamId& from, const StreamId& to, size_t count,
+                   bool is_reversed, FunctionRef<void(const StreamEntry&)> visit);
+
+/// Executes XADD. `fields` is as in StreamEntry. With `only_if_present`, it may give kNoKey.
+AddedEntry add_entry(Key& key, const IdToAdd& id, std::string_view fields, const StreamTrim& trim,
+                     bool only_if_present);
+/// Executes XTRIM, and returns the number of removed entries.
+size_t trim_entries(Key& key, const StreamTrim& trim);
+/// Executes XDEL or XDELEX, or XACKDEL if there is a group. Stores a result for each id, and
+/// returns the number of deleted entries.
+size_t delete_entries(Key& key, std::span<const StreamId> ids, References references,
+                      std::optional<std::string_view> group, std::vector<EntryDeletion>* results);
+StreamError set_last_id(Key& key, const StreamSetIdArgs& given);
 
 /// Estimates the memory that it takes to make entries pending. Each repeats the names of its group
 /// and consumer, which are copied into two indexes, the log and the messages to the replicas.
@@ -73,7 +149,7 @@ class ConsumerGroup {
   /// Returns how many pending entries the consumer had, or nullopt if it did not exist.
   std::optional<size_t> delete_consumer();
   /// Returns how many of the ids were pending.
-  size_t acknowledge(std::vector<StreamId> ids);
+  size_t acknowledge(std::span<const StreamId> ids);
   /// Executes XREADGROUP with the id ">".
   void read_new(size_t count, bool makes_pending, Attempt attempt, EntryVisitor visit);
   /// Redelivers the consumer's pending entries after an id.
@@ -83,15 +159,14 @@ class ConsumerGroup {
   StreamId claim_next(const StreamClaim& claim, EntryVisitor visit);
 
  private:
-  /// Receives the group's last delivered id, or nullopt if the group does not exist.
-  using SelectMore = FunctionRef<void(CollectionSubset&, const std::optional<StreamId>& delivered)>;
+  using Change = FunctionRef<bool(ElementEditor&, const StreamIndex&)>;
 
-  /// Loads the group and calls `change`, which returns whether `change_` must be applied.
-  bool write(SelectMore select, FunctionRef<bool()> change, bool needs_group = true);
-  void store_last_id(std::optional<StreamId> id, int64_t entries_read);
-  void touch_consumer(bool is_active);
-  bool record_attempt(bool has_received, Attempt attempt);
-  void note_read(const StreamId& id);
+  /// Loads the group and calls `change`, which returns whether it has changed anything.
+  bool write(Change change, bool needs_group = true);
+  void store_last_id(const Stream& stream, std::optional<StreamId> id, int64_t entries_read);
+  void touch_consumer(const StreamIndex& index, bool is_active);
+  bool record_attempt(const StreamIndex& index, bool has_received, Attempt attempt);
+  void note_read(const Stream& stream, const StreamId& id);
   void take_over(const StreamClaim& claim, PendingEntry* pending) const;
 
   Key& key_;
@@ -99,14 +174,13 @@ class ConsumerGroup {
   std::string_view consumer_;
   StreamError error_ = StreamError::kNone;
   bool has_new_consumer_ = false;
-  Stream stream_;
-  StreamGroup group_;  // The working copy of the group.
+  StreamGroup group_;  // The working copy of the group's own record.
   StreamChange change_;
   std::vector<PendingEntry> delivered_;  // write() adds these to `change_`.
 };
 
 /// Typed access for reading a stream's metadata and groups. stream() has the metadata, the last
-/// entry and what the factory function names, and more if the stream is small.
+/// entry and what the factory function names.
 class StreamView {
  public:
   static StreamView of_group(Key& key, std::string_view group);
@@ -126,16 +200,25 @@ class StreamView {
 
   const Stream& stream() const { return stream_; }
   // These totals include the records that have not been loaded. `group` must be in stream().
-  uint64_t groups() const;
-  uint64_t consumers(std::string_view group) const;
-  uint64_t pending(std::string_view group) const;
-  uint64_t pending(std::string_view group, std::string_view consumer) const;
+  uint64_t groups() const { return index_.groups().count(); }
+  uint64_t consumers(std::string_view group) const { return index_.consumers(group).count(); }
+  uint64_t pending(std::string_view group) const { return index_.owned(group).count(); }
+  uint64_t pending(std::string_view group, std::string_view consumer) const {
+    return index_.owned(group, consumer).count();
+  }
 
  private:
-  StreamView(Key& key, FunctionRef<void(CollectionSubset&, const StreamIndex&)> select);
+  /// `load` calls the following methods for what stream() needs.
+  StreamView(Key& key, FunctionRef<void(StreamView&)> load);
 
-  const Collection* all_;
-  KeyPart part_;
+  void add(const ElementRange& range);
+  void add_group(std::string_view group);
+  /// Adds the first `wanted` pending entries of each of the group's consumers.
+  void add_owned_by_each(std::string_view group, size_t wanted);
+
+  const Elements elements_;
+  const StreamIndex index_{elements_};
+  StreamReader reader_;
   Stream stream_;
 };
 
