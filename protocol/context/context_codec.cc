@@ -2,21 +2,36 @@
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
-
 #include <algorithm>
+#include <array>
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 
-#include "protocol/context/base64url.h"
 #include "protocol/hmac/hmac.h"
-#include "protocol/record/client_context.h"
+#include "protocol/record/state_bytes.h"
 #include "replication/base/assert.h"
 #include "replication/base/bytes.h"
 
 namespace kindred::context {
 
 namespace {
+
+constexpr std::string_view kAlphabet =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+constexpr uint8_t kInvalid = 0xff;
+
+constexpr std::array<uint8_t, 256> make_values() {
+  std::array<uint8_t, 256> values{};
+  values.fill(kInvalid);
+  for (size_t i = 0; i < kAlphabet.size(); ++i) {
+    values[static_cast<uint8_t>(kAlphabet[i])] = static_cast<uint8_t>(i);
+  }
+  return values;
+}
+
+constexpr std::array<uint8_t, 256> kDigitValues = make_values();
 
 // An encoded context consists of this format byte, the signing key's id, the digest of the data
 // key, the context's entries and an HMAC tag.
@@ -57,6 +72,45 @@ ClientContext within_limit(const ClientContext& context) {
 }
 
 }  // namespace
+
+std::string encode_base64url(std::string_view bytes) {
+  std::string text;
+  text.reserve((bytes.size() * 4 + 2) / 3);
+  uint32_t bits = 0;
+  unsigned bit_count = 0;
+  for (const char byte : bytes) {
+    bits = (bits << 8) | static_cast<uint8_t>(byte);
+    for (bit_count += 8; bit_count >= 6;) {
+      bit_count -= 6;
+      text.push_back(kAlphabet[(bits >> bit_count) & 63]);
+    }
+  }
+  if (bit_count > 0) {
+    text.push_back(kAlphabet[(bits << (6 - bit_count)) & 63]);
+  }
+  return text;
+}
+
+bool decode_base64url(std::string_view text, char* to) {
+  if (text.size() % 4 == 1) {
+    return false;
+  }
+  uint32_t bits = 0;
+  unsigned bit_count = 0;
+  for (const char character : text) {
+    const uint8_t value = kDigitValues[static_cast<uint8_t>(character)];
+    if (value == kInvalid) {
+      return false;
+    }
+    bits = (bits << 6) | value;
+    bit_count += 6;
+    if (bit_count >= 8) {
+      bit_count -= 8;
+      *to++ = static_cast<char>(bits >> bit_count);
+    }
+  }
+  return (bits & ((1U << bit_count) - 1)) == 0;
+}
 
 class ContextCodec::Crypto {
  public:

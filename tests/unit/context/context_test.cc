@@ -6,8 +6,6 @@
 #include <random>
 #include <string>
 
-#include "protocol/context/base64url.h"
-
 namespace kindred {
 
 using namespace context;
