@@ -2,11 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "replication/base/assert.h"
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/pipeline_queues.h"
+#include "replication/coordinator/request_order.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
@@ -25,13 +26,25 @@ class Requests {
   }
   /// Returns the request with this id, or null if it has ended or has a new id.
   CoordinatedOp* find(uint64_t id) { return table_.find(id); }
+  /// Returns a callback that calls `then` with the request and its own arguments, unless the
+  /// request has ended or has a new id by then.
+  template <typename Function>
+  auto resume(const CoordinatedOp& op, Function then) {
+    return [this, id = op.id, then = std::move(then)](auto&&... arguments) {
+      if (CoordinatedOp* found = this->find(id); found != nullptr) {
+        then(*found, std::forward<decltype(arguments)>(arguments)...);
+      }
+    };
+  }
   void free(CoordinatedOp& op) {
     KINDRED_ASSERT(op.has_replied, "Every request gets a reply before it is freed.");
     pipelines_.leave(op);
+    key_queues_.leave(op);
     table_.free(op);
   }
   void set_internal_client(InternalClient client) { internal_client_ = std::move(client); }
   PipelineQueues& pipelines() { return pipelines_; }
+  KeyQueues& key_queues() { return key_queues_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
   /// Returns the ids of all requests in arrival order, so that retries preserve that order.
@@ -78,6 +91,7 @@ class Requests {
   core::OpTable<CoordinatedOp> table_;
   core::Deadlines deadlines_;
   PipelineQueues pipelines_;
+  KeyQueues key_queues_;
   uint64_t arrivals_ = 0;
   InternalClient internal_client_;
 };

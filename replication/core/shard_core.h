@@ -5,12 +5,11 @@
 #include <set>
 #include <utility>
 #include "replication/causal/clock.h"
-#include "replication/core/busy_nodes.h"
 #include "replication/core/completed_procedures.h"
 #include "replication/core/hints/hint_store.h"
 #include "replication/core/hints/site_backlog.h"
-#include "replication/core/large_work.h"
 #include "replication/core/op_table.h"
+#include "replication/core/peers.h"
 #include "replication/core/replica_notifications.h"
 #include "replication/core/site_relay.h"
 #include "replication/core/store/key_loads.h"
@@ -18,8 +17,8 @@
 #include "replication/core/store/key_updates.h"
 #include "replication/core/store/page_work.h"
 #include "replication/core/store/partition_scanner.h"
+#include "replication/core/store/store_waits.h"
 #include "replication/core/topology.h"
-#include "replication/core/unresponsive_peers.h"
 #include "replication/core/waiting/woken_retries.h"
 #include "replication/entropy/budget.h"
 
@@ -67,14 +66,11 @@ struct ShardCore {
   bool yields = false;
 
   Topology topology;
-  BusyNodes busy{topology};
-  SiteRelay relay{config, topology, busy, ports, large};
-  UnresponsivePeers unresponsive;
+  Peers peers{topology, large};
+  SiteRelay relay{config, topology, peers, ports, large};
   entropy::BackgroundBudget budget;
-  LargeWork large_work;
 
   CompletedProcedures completed_procedures;
-  AwaitedKeys awaited;
   WokenRetries woken_retries;
   ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};
@@ -87,16 +83,16 @@ struct ShardCore {
   LocalReplicas replicas;
   RoundMarks round_marks;
   HintTracker hints;
-  HintReader hint_reader;
-  HintStore hint_store;
+  HintStore hint_store{*this};
   MissedWrites missed_writes;  // SiteRepair takes these over at the next tick.
   /// The partitions that a repair has changed, with its source. SiteRepair takes these over too.
   std::set<std::pair<uint16_t, NodeId>> repaired_from;
   KeyStore store;
   PageWork page_work{config, ports, large, store};
   ScannerReads scanner_reads;
+  StoreWaits stores{config.shard_index};
   KeyLoads loads{*this};
-  KeyUpdates updates{*this, loads};
+  KeyUpdates updates{*this};
 };
 
 }  // namespace kindred::core

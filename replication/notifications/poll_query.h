@@ -10,8 +10,8 @@
 
 namespace kindred::notifications {
 
-/// A query that Polls sends to every worker of every reachable node. Its arguments are in `words`
-/// and `number`.
+/// A query that a Notifier sends to every worker of every reachable node. Its arguments are in
+/// `words` and `number`.
 struct PollQuery {
   enum class Kind : uint8_t {
     /// Does nothing, so its answer only confirms that all earlier messages have been processed. If
@@ -24,9 +24,8 @@ struct PollQuery {
     kListeners,  // Counts the subscribers of each given channel.
     kPatterns,   // Counts the subscribers of each pattern.
     /// Counts the workers whose cluster configuration is older than version `number`, those with
-    /// unfinished writes, and those still erasing obsolete records, as well as the nodes that
-    /// answer.
-    /// `worker_state` names the counts.
+    /// unfinished writes, and those still erasing obsolete records. `worker_state` names the
+    /// counts.
     kState,
     /// Runs SCRIPT KILL, or FUNCTION KILL if `number` is 1. The answer counts the outcomes under
     /// the names in `kill_result`.
@@ -67,6 +66,14 @@ struct PollQuery {
     large_message = is_large ? Value::copied(bytes) : Value();
     words.emplace_back(is_large ? std::string_view() : bytes);
   }
+  /// `large_message` is not encoded. It travels as the attachment of the survey's request.
+  static void fields(auto& io, auto& self) {
+    io.choice(self.kind, Kind::kLargeKeys);
+    io(self.of_shard_channels, self.words);
+    io.varint(self.number);
+    io.check(self.kind != Kind::kPublish || self.words.size() == 2);
+    io.check(!self.takes_one_word() || self.words.size() == 1);
+  }
   friend bool operator==(const PollQuery&, const PollQuery&) = default;
 };
 
@@ -80,7 +87,6 @@ namespace worker_state {
 inline constexpr const char* kBehind = "behind";
 inline constexpr const char* kWrites = "writes";
 inline constexpr const char* kSweeps = "sweeps";
-inline constexpr const char* kNodes = "nodes";
 }  // namespace worker_state
 
 /// The answer to a query: named counts that are summed over all responders. An answer with a single

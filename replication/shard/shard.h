@@ -1,11 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <list>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "replication/atomic/leadership.h"
+#include "replication/base/timing.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/read/scanner.h"
@@ -15,26 +18,24 @@
 #include "replication/core/store/key_loads.h"
 #include "replication/core/waiting/key_waits.h"
 #include "replication/eviction/evictor.h"
+#include "replication/maintenance/damage_repair.h"
+#include "replication/maintenance/field_expirer.h"
+#include "replication/maintenance/reaper.h"
+#include "replication/maintenance/replica_eraser.h"
+#include "replication/maintenance/tree_keeper.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
-#include "replication/repair/anti_entropy.h"
-#include "replication/repair/bootstrap.h"
-#include "replication/repair/damage_repair.h"
-#include "replication/repair/field_expirer.h"
-#include "replication/repair/hinted_handoff.h"
-#include "replication/repair/ownership_handoff.h"
-#include "replication/repair/reaping/reaper.h"
-#include "replication/repair/resync.h"
-#include "replication/repair/site_repair.h"
-#include "replication/repair/sweep.h"
-#include "replication/repair/tree_keeper.h"
-#include "replication/replica/difference_responder.h"
+#include "replication/replica/key_sync.h"
 #include "replication/replica/replica.h"
-#include "replication/replica/tree_responder.h"
+#include "replication/sync/anti_entropy.h"
+#include "replication/sync/bootstrap.h"
+#include "replication/sync/hinted_handoff.h"
+#include "replication/sync/ownership_handoff.h"
+#include "replication/sync/site_repair.h"
 
 namespace kindred::shard {
 
@@ -89,7 +90,7 @@ class Shard {
   }
   /// Reports that a node, which may be this one, is working through a backlog. This restarts the
   /// timeouts of the requests that wait for it.
-  void note_busy(NodeId node, Now now) { core_.busy.note(node, now.mono_us); }
+  void note_busy(NodeId node, Now now) { core_.peers.note_busy(node, now.mono_us); }
   /// Prefetches the partition data that upcoming requests will read.
   void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting
@@ -130,7 +131,7 @@ class Shard {
   /// handing off leaderships and hints. Passing false returns the shard to normal service.
   void yield(bool yields = true) {
     core_.yields = yields;
-    hinted_handoff_.on_yield();
+    hinted_handoff_.hurry(/*target=*/0);
     leadership_.on_yield();
   }
   /// Counts the log groups that this shard leads and that have another live replica to succeed it.
@@ -143,7 +144,7 @@ class Shard {
   }
   /// Fetches the writes that this node has missed. A later tick() calls `done`, which must not call
   /// into the shard. Do not call this again before then.
-  void catch_up(std::function<void()> done) { resync_.start(std::move(done)); }
+  void catch_up(std::function<void()> done) { anti_entropy_.resync(std::move(done)); }
   /// Sets whether the cluster clock is synchronised, which is assumed by default (see
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
   /// wrong, and the caller must not submit any.
@@ -171,6 +172,11 @@ class Shard {
   /// Requests one SCAN page from a partition of this shard. The result goes to
   /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
+  using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
+  /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores. It must
+  /// not call into the shard. `partition` is the slot's partition in the first layer.
+  void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer,
+                      Now now);
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
@@ -179,7 +185,7 @@ class Shard {
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.
   bool wake_clients(Now now) {
-    if (core_.awaited.has_keys_to_check()) {
+    if (core_.key_changes.has_keys_to_check()) {
       waits_.wake(now);
     }
     return coordinator_.begin_woken(now);
@@ -223,9 +229,9 @@ class Shard {
   }
   /// Like repair(), but first has every replica verify its stored data and repair any damage.
   void scrub_and_repair(uint16_t partition, RepairToken token, Now now) {
-    scrubber_.request(
-        partition, /*everywhere=*/true,
-        std::bind_front(&repair::AntiEntropy::repair, &anti_entropy_, partition, token), now);
+    scrubber_.request(partition, /*everywhere=*/true,
+                      std::bind_front(&sync::AntiEntropy::repair, &anti_entropy_, partition, token),
+                      now);
   }
   /// Verifies the stored data of all local replicas as soon as possible.
   void scrub_all(Now now);
@@ -249,12 +255,12 @@ class Shard {
   /// it every kTickMs while needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
-  static constexpr uint64_t kTickMs = 5;
+  static constexpr uint64_t kTickMs = timing::kTickUs / 1000;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
   bool needs_slow_tick() const {
     return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
   }
-  static constexpr uint64_t kSlowTickMs = 1000;
+  static constexpr uint64_t kSlowTickMs = timing::kSlowTickUs / 1000;
 
   /// Counts a record found in storage at startup, before any requests. Returns false if the record
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
@@ -334,13 +340,20 @@ class Shard {
   void receive_one(NodeId from, const FetchReply& message, Now now);
   void receive_one(NodeId from, const Forward& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
-  void receive_one(NodeId from, const TreeReply& message, Now now);
-  void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
   void revert_counts(const KeyRef& key, const State& lost, const State& shown, Now now);
-  void pass_range(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
-                  Now now);
-  void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
+  struct SlotListing {
+    uint16_t slot = 0;
+    uint32_t limit = 0;
+    KeysAnswer answer;
+    std::vector<std::string> keys = {};
+    core::PartitionScanner scanner = {};
+  };
+  void list_page(std::list<SlotListing>::iterator listing, uint32_t partition, KeyCursor from,
+                 Now now);
+
+  void exchange_for_leader(uint16_t partition, NodeId peer, Now now,
+                           std::function<void(bool ok)> done);
   void lose_log(uint16_t group);
   void split_replicas(uint32_t known_before);
   bool is_sending_to_site(uint16_t partition) const;
@@ -348,29 +361,29 @@ class Shard {
 
   core::ShardCore core_;
   replica::Replica replica_;
-  replica::CatchUps catch_ups_;
-  replica::DifferenceResponder difference_responder_;
+  replica::KeySync key_sync_;
   atomic::Leadership leadership_;
   coordinator::Coordinator coordinator_;
-  repair::ReplicaBootstrap bootstrap_;
-  repair::OwnershipHandoff ownership_handoff_;
-  repair::HintedHandoff hinted_handoff_;
   coordinator::Scanner scanner_;
-  repair::Sweep sweep_;
-  repair::Scrubber scrubber_{core_};
-  repair::DamageRepair damage_repair_{core_, catch_ups_, leadership_, sweep_};
-  repair::TreeKeeper tree_keeper_;
-  replica::TreeResponder tree_responder_;
-  repair::AntiEntropy anti_entropy_;
-  repair::Resync resync_{core_, anti_entropy_};
-  repair::SiteRepair site_repair_{
-      core_, anti_entropy_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
-  repair::Reaper reaper_;
+  sync::PartitionSync sync_{core_, replica_, key_sync_};
+  sync::ReplicaBootstrap bootstrap_{sync_};
+  sync::OwnershipHandoff ownership_handoff_{sync_};
+  sync::HintedHandoff hinted_handoff_{sync_};
+  sync::AntiEntropy anti_entropy_{sync_};
+  sync::SiteRepair site_repair_{
+      sync_, [this](uint16_t partition) { return is_sending_to_site(partition); }};
+  maintenance::Scrubber scrubber_{core_};
+  maintenance::TreeKeeper tree_keeper_{core_, scrubber_};
+  maintenance::DamageRepair damage_repair_{core_, key_sync_, leadership_};
+  maintenance::ReplicaEraser eraser_{core_, coordinator_};
+  maintenance::Reaper reaper_{core_};
+  maintenance::RoundLookup round_lookup_{core_};
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  repair::FieldExpirer field_expirer_{core_, leadership_, catch_ups_, tree_keeper_};
+  maintenance::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
+  std::list<SlotListing> listings_;
 };
 
 }  // namespace kindred::shard

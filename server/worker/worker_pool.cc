@@ -26,17 +26,17 @@ void WorkerPool::start_threads() {
 void WorkerPool::close() {
   for (size_t i = 1; i < size(); ++i) {
     workers_[i]->post_job([this, i] {
-      workers_[i]->shard_host().close_storage();
+      workers_[i]->close_storage();
       loops_[i].stop();
     });
     threads_[i - 1].join();
   }
-  main().shard_host().close_storage();
+  main().close_storage();
 }
 
 bool WorkerPool::all_replicas_bootstrapped() const {
   return std::ranges::none_of(
-      workers_, [](const auto& worker) { return worker->reporter().is_bootstrapping(); });
+      workers_, [](const auto& worker) { return worker->state().is_bootstrapping.load(); });
 }
 
 void WorkerPool::post_to_all(const std::function<void(Worker&)>& job) {
@@ -67,7 +67,7 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
   await_all(
       [](Worker& worker, const auto& written) {
         if (worker.driver() != nullptr) {
-          worker.driver()->scans().after_writes(written);
+          worker.driver()->after_writes(written);
         } else {
           written();
         }
@@ -76,14 +76,14 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
 }
 
 void WorkerPool::reply_status(Requester requester, std::string_view error) {
-  reply(requester, &session::ServiceClient::status_done, std::string(error));
+  reply(requester, &session::SessionHub::status_done, std::string(error));
 }
 
 void WorkerPool::reply_number(Requester requester, std::string_view error, uint64_t number) {
   if (!error.empty()) {
     return reply_status(requester, error);
   }
-  reply(requester, &session::ServiceClient::number_done, number);
+  reply(requester, &session::SessionHub::number_done, number);
 }
 
 }  // namespace kindred::worker

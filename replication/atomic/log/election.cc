@@ -3,12 +3,14 @@
 #include <algorithm>
 
 #include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
+#include "replication/base/timing.h"
 
 namespace kindred::atomic {
 
 namespace {
 
-constexpr uint64_t kVoteResendUs = 60'000;
+constexpr uint64_t kVoteResendUs = timing::kPeerTimeoutUs * 6 / 10;
 /// The low bits of a term number encode the candidate's position in the group's replica list.
 /// Of two simultaneous candidates, the earlier one in the list thus gets the higher term.
 constexpr Term kTermRanks = 64;
@@ -25,7 +27,7 @@ VoteReply answer_pre_vote(const LogContext& context, const GroupLog& log, NodeId
     reply.status = VoteReply::Status::kUnable;
   } else if (reply.promise.epoch == context.core.topology.epoch(log.group()) &&
              reply.promise.leader != candidate &&
-             context.monitor.was_heard_recently(reply.promise.leader, now)) {
+             context.core.peers.was_heard_recently(reply.promise.leader, now)) {
     reply.status = VoteReply::Status::kHasLeader;
   }
   return reply;
@@ -58,7 +60,7 @@ void Election::send_requests(Now now) {
 }
 
 bool Election::is_receiving_vote(NodeId node, Now now) const {
-  return now.mono_us < context_.core.large_work.extended_deadline_us(transfers_.at(node));
+  return context_.core.peers.is_progressing(transfers_.at(node), now);
 }
 
 void Election::on_reply(NodeId from, const VoteReply& reply, Now now) {
@@ -85,7 +87,7 @@ Election::Result Election::advance(Now now) {
     return result;
   }
   const auto is_arriving = [&](const auto& one) { return is_receiving_vote(one.first, now); };
-  if (now.mono_us > context_.core.busy.timeout_start_us(log_.group(), began_us_) +
+  if (now.mono_us > context_.core.peers.timeout_start_us(log_.group(), began_us_) +
                         2 * context_.request_timeout_us() &&
       std::ranges::none_of(transfers_, is_arriving)) {
     return Result::kLost;
@@ -112,10 +114,6 @@ bool Election::has_majority() const {
   });
 }
 
-bool Election::awaits(NodeId node) {
-  return !replies_.contains(node) && context_.monitor.watch(node);
-}
-
 /// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
 /// can still succeed.
 bool Election::awaits_any() {
@@ -137,9 +135,11 @@ Election::Result Election::count_pre_votes(Now now) {
       return report_leader(self, reply.promise);
     }
   }
-  const bool awaits_leader = latest_.term != 0 &&
-                             latest_.epoch == context_.core.topology.epoch(log_.group()) &&
-                             awaits(latest_.leader);
+  // An idle leader sends nothing, so the other voters cannot vouch for it. It gets time to reply,
+  // unless the requester has already found it unusable.
+  const bool awaits_leader =
+      latest_.term != 0 && latest_.epoch == context_.core.topology.epoch(log_.group()) &&
+      !replies_.contains(latest_.leader) && context_.core.peers.watch(latest_.leader);
   if (has_majority() && (!awaits_leader || failed_term_ >= latest_.term)) {
     begin_vote(now);
     return Result::kOpen;
@@ -151,7 +151,7 @@ Election::Result Election::count_pre_votes(Now now) {
       resend_at_us_ =
           std::min(resend_at_us_, now.mono_us + (kVoteResendUs + log_.distance_us()) / 4);
       return !awaits_leader &&
-                     now.mono_us > began_us_ + PeerMonitor::kTimeoutUs + 4 * log_.distance_us()
+                     now.mono_us > began_us_ + timing::kPeerTimeoutUs + 4 * log_.distance_us()
                  ? report_leader(node, reply.promise)
                  : Result::kOpen;
     }
@@ -166,6 +166,7 @@ void Election::begin_vote(Now now) {
   // The last entry's term exceeds the accepted term only if the stored log was damaged.
   const Term above = std::max({latest_.term, log_.promise().term, log_.entries().last().term});
   term_ = (above / kTermRanks + 2) * kTermRanks - 1 - std::min(rank, kTermRanks - 1);
+  KINDRED_ASSERT(term_ > log_.promise().term, "A candidate has not voted in its term before.");
   log_.make_promise(term_, context_.core.self);
   log_.save();
   replies_.clear();
@@ -187,7 +188,11 @@ Election::Result Election::count_votes(Now now) {
   return is_superseded || !awaits_any() ? Result::kLost : Result::kOpen;
 }
 
+/// The voters include a replica of every majority, so the most recent of their logs holds every
+/// committed entry, and together they remember every executed request.
 void Election::adopt_votes(Now now) {
+  KINDRED_ASSERT(log_.promise().term == term_ && log_.promise().leader == context_.core.self,
+                 "A candidate withdraws when it accepts another leader.");
   const VoteReply* latest = nullptr;
   LogPosition latest_last = log_.entries().last();
   for (const auto& [node, vote] : replies_) {

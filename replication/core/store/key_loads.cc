@@ -11,10 +11,6 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
   held->clear();
   held->reserve(keys.size());
   for (const KeyRef& key : keys) {
-    if (const Keys rest = keys.subspan(held->size());
-        rest.size() > 1 && held->size() % ShardPorts::kPrefetchedKeysMax == 0) {
-      core_.ports.prefetch(rest.first(std::min(rest.size(), ShardPorts::kPrefetchedKeysMax)));
-    }
     const LoadStatus status = core_.store.load(key, &held->emplace_back());
     if (status != LoadStatus::kLoaded) {
       return status;
@@ -135,18 +131,6 @@ void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
     held[i] = std::move(one.state);
   }
   loading.then(status, keys, held, now);
-}
-
-void KeyLoads::wait_for_hints(const KeyRef& key, HintsCallback then) {
-  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
-  reading_hints_[token] = std::move(then);
-  core_.hint_reader.read(key, token);
-}
-
-void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
-  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
-    reading.mapped()(done.status, done.hints, now);
-  }
 }
 
 void KeyLoads::on_new_partitions() {

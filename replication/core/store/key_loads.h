@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "replication/core/hints/hint_reader.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/ports/key_holder.h"
+#include "replication/ports/ports.h"
 
 namespace kindred::core {
 
@@ -53,22 +53,17 @@ class KeyLoads {
     then(status, keys, std::span<LocalKeyState>(held.data(), held.size()), now);
   }
 
-  /// Loads one key, and calls `then(bool ok, const KeyRef&, LocalKeyState&, Now)`.
+  /// Like load() and wait() for one key. They call `then(ok, const KeyRef&, LocalKeyState&, Now)`.
   template <typename Function>
   void load_one(const KeyRef& key, Now now, Function then) {
-    load({&key, 1}, now,
-         [then = std::move(then)](LoadStatus status, Keys keys, std::span<LocalKeyState> held,
-                                  Now later) mutable {
-           then(status == LoadStatus::kLoaded, keys.front(), held.front(), later);
-         });
+    load({&key, 1}, now, for_one(std::move(then)));
+  }
+  template <typename Function>
+  void wait_one(const KeyRef& key, Function then) {
+    wait({&key, 1}, for_one(std::move(then)));
   }
 
-  /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
-  using HintsCallback = std::function<void(LoadStatus status, HintsOfKey& hints, Now now)>;
-  void wait_for_hints(const KeyRef& key, HintsCallback then);
-
   void on_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
-  void on_hints_read(HintReader::Done&& done, Now now);
   /// Recomputes the partitions of the keys being loaded after partitions were split.
   void on_new_partitions();
 
@@ -94,6 +89,13 @@ class KeyLoads {
     size_t key = 0;
   };
 
+  template <typename Function>
+  static auto for_one(Function then) {
+    return [then = std::move(then)](LoadStatus status, Keys keys, std::span<LocalKeyState> held,
+                                    Now now) mutable {
+      then(status == LoadStatus::kLoaded, keys.front(), held.front(), now);
+    };
+  }
   void start_read(uint64_t number, size_t key);
   void hold(Loading::Key& key, LocalKeyState&& state);
   void drop_flushed_later(uint64_t number, size_t key, const LocalKeyState& stored);
@@ -104,8 +106,6 @@ class KeyLoads {
   ShardCore& core_;
   std::unordered_map<uint64_t, Loading> loading_;    // The loads in progress, by sequence number.
   std::unordered_map<uint64_t, StorageRead> reads_;  // The storage reads in progress, by token.
-  /// The callbacks of the hint reads in progress, by token.
-  std::unordered_map<uint64_t, HintsCallback> reading_hints_;
   uint64_t counter_;
 };
 

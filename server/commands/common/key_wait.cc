@@ -1,15 +1,11 @@
 #include "server/commands/common/key_wait.h"
 
 #include <algorithm>
-#include <cmath>
-#include <limits>
 #include <numeric>
 #include <utility>
 
 #include "protocol/record/key.h"
-#include "replication/types/floats.h"
-#include "server/commands/common/replies.h"
-#include "server/session/admission.h"
+#include "server/session/permissions.h"
 
 namespace kindred::commands {
 
@@ -106,7 +102,7 @@ bool KeyWait::should_keep_waiting(const Outcome& outcome) {
 }
 
 void KeyWait::woken(Call& call, uint32_t part) {
-  if (call.hub().client_pause().is_active()) {
+  if (call.hub().gate().is_paused()) {
     // Ignore wake-ups during CLIENT PAUSE. The client registers for its keys again when the pause
     // ends.
     return;
@@ -123,9 +119,9 @@ void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
   // Time spent blocked does not count as command latency.
   call.slot().started_us = call.service().mono_us();
   // The user's rules may have changed while the client was blocked.
-  if (const std::string error = session::check_permissions(call.session(), call.spec(), args_);
-      !error.empty()) {
-    return call.error(error);
+  if (const auto allowed = session::check_permissions(call.session(), call.spec(), args_);
+      !allowed) {
+    return call.error(allowed.error());
   }
   is_trying_ = true;
   tried_.insert(tried_.end(), keys.begin(), keys.end());
@@ -139,14 +135,14 @@ void KeyWait::on_timer(Call& call) {
   if (has_timed_out(call)) {
     return render_end(call);
   }
-  if (std::exchange(retries_, false) && !call.hub().client_pause().is_active()) {
+  if (std::exchange(retries_, false) && !call.hub().gate().is_paused()) {
     std::vector<uint32_t> all(options_.keys);
     std::iota(all.begin(), all.end(), 0);
     return try_again(call, std::move(all));
   }
   send_wait_for_all_keys(AwaitStatus::kRenew);
   schedule_timer(call);
-  if (options_.checks && !call.hub().client_pause().is_active()) {
+  if (options_.checks && !call.hub().gate().is_paused()) {
     try_again(call, {});
   }
 }
@@ -195,7 +191,7 @@ void KeyWait::schedule_timer(Call& call) {
   const uint64_t due_ms = now_ms + kWaitRenewalMs + call.hub().random() % kWaitRenewalJitterMs;
   const uint64_t next_ms = (due_ms / kWaitRenewalTickMs + 1) * kWaitRenewalTickMs;
   const uint64_t end_ms = deadline_ms_ > now_ms ? deadline_ms_ : next_ms;
-  call.hub().blocked_clients().set_timer(call.session().id(), std::min(next_ms, end_ms));
+  call.hub().sessions().set_timer(call.session(), std::min(next_ms, end_ms));
 }
 
 bool KeyWait::has_timed_out(Call& call) const {
@@ -220,20 +216,6 @@ void KeyWait::render_end(Call& call) {
   } else {
     render_timeout_(call);
   }
-}
-
-std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
-  long double seconds = 0;
-  if (!types::parse_long_double(call.arg(index), &seconds)) {
-    return reject_arguments(call, "ERR timeout is not a float or out of range");
-  }
-  const long double ms = std::ceil(seconds * 1000);
-  constexpr long double kMsMax = std::numeric_limits<int64_t>::max();
-  if (ms < 0 || ms > kMsMax - static_cast<long double>(call.now_ms())) {
-    return reject_arguments(call,
-                            ms < 0 ? "ERR timeout is negative" : "ERR timeout is out of range");
-  }
-  return static_cast<uint64_t>(ms);
 }
 
 }  // namespace kindred::commands

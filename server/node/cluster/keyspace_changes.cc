@@ -8,7 +8,7 @@
 namespace kindred::node {
 namespace {
 
-constexpr uint64_t kEpochCheckMs = 2;
+constexpr uint64_t kWaitingRetryMs = colocation::MigrationDriver::kTickMs;
 constexpr uint64_t kRunningMigrationWaitMs = 10'000;
 /// Colocated keys may use this fraction of `maxmemory`, which applies to each node.
 constexpr uint64_t kMaxmemoryPerColocation = 4;
@@ -21,60 +21,59 @@ std::string known_names(const plugins::ResolverRegistry& resolvers) {
   return names;
 }
 
-/// Applies a KEYSPACE command and sets `*count` to the number of keyspaces affected. Returns an
-/// error reply, or an empty string on success.
-std::string apply_request(const session::KeyspaceRequest& request, Keyspaces* keyspaces,
-                          uint64_t* count) {
-  *count = 0;
+/// Applies a KEYSPACE command. Returns the number of keyspaces affected, or an error reply.
+Result<uint64_t> apply_request(const session::KeyspaceRequest& request, Keyspaces* keyspaces) {
   if (request.kind == session::KeyspaceRequest::kSet) {
-    *count = 1;
-    return put_keyspace(*keyspaces, request.keyspace)
-               ? ""
-               : "ERR there are " + std::to_string(kKeyspacesMax) +
-                     " keyspaces already; remove one with KEYSPACE DEL first";
+    if (!put_keyspace(*keyspaces, request.keyspace)) {
+      return make_error("ERR there are " + std::to_string(kKeyspacesMax) +
+                        " keyspaces already; remove one with KEYSPACE DEL first");
+    }
+    return uint64_t{1};
   }
+  uint64_t count = 0;
   for (const std::string& pattern : request.patterns) {
-    *count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;
+    count += remove_keyspace(*keyspaces, pattern) ? 1 : 0;
   }
-  return "";
+  return count;
 }
 
 }  // namespace
 
-void KeyspaceChanges::change_keyspaces(worker::Requester requester,
-                                       const session::KeyspaceRequest& request,
+void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
                                        uint64_t waited_ms) {
   if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
-    return check_later([this, requester, request, waited_ms] {
-      change_keyspaces(requester, request, waited_ms + kEpochCheckMs);
+    waiting_.emplace_back([this, request, done, waited_ms] {
+      change_keyspaces(request, done, waited_ms + kWaitingRetryMs);
     });
+    return retry_timer_.active() ? void() : retry_timer_.start(kWaitingRetryMs);
   }
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
-    return context_.workers.reply_number(
-        requester, "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
+    return done(
+        make_error("ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_)));
   }
-  const auto count = std::make_shared<uint64_t>(0);
   Keyspaces wanted = cluster_config()->keyspaces;
-  if (apply_request(request, &wanted, count.get()).empty() &&
-      KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
-    return begin_key_migration(requester, std::move(wanted), *count);
+  const auto count = std::make_shared<Result<uint64_t>>(apply_request(request, &wanted));
+  if (*count && KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
+    migration_driver_->begin(
+        std::move(wanted),
+        [done, count](std::string_view error) {
+          error.empty() ? done(*count) : done(make_error(std::string(error)));
+        },
+        io::Loop::mono_us() / 1000);
+    return migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
   }
   edit_cluster_config(
-      [request, count](membership::ClusterConfig* next) {
-        Keyspaces changed = next->keyspaces;
-        std::string error = apply_request(request, &changed, count.get());
-        if (next->key_migration.is_under_way() ||
-            KeyGroups(changed) != KeyGroups(next->keyspaces)) {
-          return std::string(membership::kKeyMigrationUnderWay);
+      [request, count](membership::ClusterConfig* next) -> Result<> {
+        const KeyGroups before(next->keyspaces);
+        *count = apply_request(request, &next->keyspaces);
+        if (next->key_migration.is_under_way() || KeyGroups(next->keyspaces) != before) {
+          return make_error(membership::kKeyMigrationUnderWay);
         }
-        next->keyspaces = std::move(changed);
-        return error;
+        return *count ? Result<>() : Result<>(make_error(count->error()));
       },
-      [this, requester, count](std::string_view error, uint64_t /*epoch*/) {
-        context_.workers.after_queued_jobs([this, requester, count, text = std::string(error)] {
-          context_.workers.reply_number(requester, text, *count);
-        });
+      [this, done, count](const Result<uint64_t>& epoch) {
+        context_.workers.after_queued_jobs(std::bind_front(done, epoch ? *count : epoch));
       });
 }
 
@@ -96,17 +95,6 @@ void KeyspaceChanges::cluster_changed(const membership::ClusterConfig* before) {
   warn_about_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
 }
 
-void KeyspaceChanges::begin_key_migration(worker::Requester requester, Keyspaces wanted,
-                                          uint64_t count) {
-  migration_driver_->begin(
-      std::move(wanted),
-      [this, requester, count](std::string_view error) {
-        context_.workers.reply_number(requester, error, count);
-      },
-      io::Loop::mono_us() / 1000);
-  migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
-}
-
 void KeyspaceChanges::tick_key_migration() {
   if (context_.state.is_stopping || migration_driver_->is_idle()) {
     migration_timer_.stop();
@@ -119,8 +107,8 @@ void KeyspaceChanges::tick_colocation() {
   const config::Config& config = *context_.config;
   context_.shared.sessions.advisor.set_quiet(config.auto_colocation);
   uint64_t limit = config.auto_colocation ? config.auto_colocation_bytes_max : 0;
-  if (config.maxmemory_bytes != 0) {
-    limit = std::min(limit, config.maxmemory_bytes / kMaxmemoryPerColocation + 1);
+  if (config.cache.maxmemory != 0) {
+    limit = std::min(limit, config.cache.maxmemory / kMaxmemoryPerColocation + 1);
   }
   if (context_.state.is_stopping) {
     colocation_timer_.stop();
@@ -158,7 +146,7 @@ void KeyspaceChanges::log_colocations(const membership::ClusterConfig& before) {
 
 bool KeyspaceChanges::may_migrate() {
   return migration_driver_->is_idle() &&
-         views_.live_members().live.size() == cluster_config()->members.size();
+         channel_.surveys().live_peers().size() + 1 == cluster_config()->members.size();
 }
 
 core::QuorumDefaults KeyspaceChanges::quorum_defaults() const {
@@ -212,37 +200,9 @@ void KeyspaceChanges::colocate(Colocations wanted,
   migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }
 
-void KeyspaceChanges::once_known(uint64_t epoch, const std::function<void()>& done) {
-  const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000 +
-                              membership::kRoundTripsPerRequest * membership_.state().farthest_us();
-  await_epoch(epoch, io::Loop::mono_us() + timeout_us, done);
-}
-
-void KeyspaceChanges::await_epoch(uint64_t epoch, uint64_t deadline_us,
-                                  const std::function<void()>& done) {
-  const auto check = [this, epoch, deadline_us, done](notifications::Tally tally, bool) {
-    // A query gives up on a slow member before the request timeout, so count the answers.
-    const bool is_known =
-        tally[notifications::worker_state::kBehind] == 0 &&
-        tally[notifications::worker_state::kNodes] >= views_.live_members().live.size();
-    if (is_known || io::Loop::mono_us() >= deadline_us) {
-      return done();
-    }
-    check_later([this, epoch, deadline_us, done] { await_epoch(epoch, deadline_us, done); });
-  };
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch}, check);
-}
-
-void KeyspaceChanges::check_later(std::function<void()> check) {
-  epoch_checks_.push_back(std::move(check));
-  if (!epoch_timer_.active()) {
-    epoch_timer_.start(kEpochCheckMs);
-  }
-}
-
-void KeyspaceChanges::repeat_epoch_checks() {
-  for (const auto& check : std::exchange(epoch_checks_, {})) {
-    check();
+void KeyspaceChanges::retry_waiting() {
+  for (const auto& retry : std::exchange(waiting_, {})) {
+    retry();
   }
 }
 
@@ -274,7 +234,10 @@ void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_firs
 }
 
 NodeId KeyspaceChanges::driver_for(NodeId named) {
-  return channel_.is_node_reachable(named) ? named : std::ranges::min(views_.live_members().live);
+  const survey::Surveys& members = channel_.surveys();
+  const NodeId lowest_peer =
+      members.live_peers().empty() ? members.self() : members.live_peers().front();
+  return members.is_live(named) ? named : std::min(members.self(), lowest_peer);
 }
 
 void KeyspaceChanges::ask_members(uint64_t epoch,

@@ -23,19 +23,19 @@ class AdminRoutes : public testing::Test {
          {std::pair("default", std::vector<std::string_view>{"resetpass", ">right"}),
           std::pair("alice", std::vector<std::string_view>{"on", ">pw", "+info"}),
           std::pair("bob", std::vector<std::string_view>{"off", ">pw", "+@all"})}) {
-      EXPECT_EQ(access::set_user(users_, name, rules), "");
+      EXPECT_TRUE(access::set_user(users_, name, rules));
     }
   }
 
   /// The page's path, or the refusal's status.
   std::string outcome(const HttpRequest& request) {
-    const AdminRoute route = route_request(request, {config_, users_, passwords_, now_ms_});
-    if (const auto* response = std::get_if<HttpResponse>(&route)) {
-      last_ = *response;
-      return std::to_string(response->status);
+    const Checked<AdminPage> route = route_request(request, {config_, users_, passwords_, now_ms_});
+    if (!route) {
+      last_ = route.error();
+      return std::to_string(last_.status);
     }
     constexpr const char* kPaths[] = {"/metrics", "/healthz", "/readyz", "/ring"};
-    return kPaths[static_cast<size_t>(std::get<AdminPage>(route))];
+    return kPaths[static_cast<size_t>(*route)];
   }
   std::string ask(std::string method, std::string_view path, bool has_body = false) {
     HttpRequest request;
@@ -95,7 +95,7 @@ TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   EXPECT_EQ(get("/healthz"), "/healthz");
   EXPECT_EQ(get("/readyz"), "/readyz");
   EXPECT_EQ(get("/nothing"), "404");
-  EXPECT_EQ(access::set_user(users_, "default", access::words_of("nopass -info", " ")), "");
+  EXPECT_TRUE(access::set_user(users_, "default", access::words_of("nopass -info", " ")));
   EXPECT_EQ(get("/metrics"), "401") << "Without a login, the default user's rights apply.";
   EXPECT_EQ(get("/ring"), "/ring");
 }
