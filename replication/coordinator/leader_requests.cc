@@ -232,7 +232,7 @@ void LeaderRequests::send_write(CoordinatedOp& op, Purpose purpose, Operation se
 
 void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
   op.stage = CoordinatedOp::Stage::kAtLeader;
-  op.operation.integer = static_cast<int64_t>(highest);
+  op.operation.stamp_above = highest;
   const auto then = [this, dot, highest](CoordinatedOp& waiting, Result result,
                                          const Outcome* outcome, Now later) {
     if (result == Result::kRegrouped) {
@@ -422,7 +422,7 @@ LeaderRequests::Next LeaderRequests::ask_leader(CoordinatedOp& op, WriteOrder::P
   if (repeats) {
     set.value = write.version.value;
     set.expire_at_ms = write.version.expire_at_ms;
-    set.integer = static_cast<int64_t>(write.highest.stamp);
+    set.stamp_above = write.highest.stamp;
   }
   const auto then = [this, phase](CoordinatedOp& waiting, Result result, const Outcome* outcome,
                                   Now later) {

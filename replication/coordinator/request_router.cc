@@ -328,7 +328,7 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
     op.operation.forwarded_ms = now.cluster_ms;
   } else if (op.kind == OpKind::kSet) {
     op.fence = as_fallback ? 0 : parts_.leader.fence_for(op, to, now);
-    op.operation.integer = static_cast<int64_t>(op.fence);
+    op.operation.fence = op.fence;
   }
   op.tried.push_back(to);
   if (op.kind == OpKind::kWaitForReplicas) {
@@ -478,7 +478,7 @@ void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now
     return parts_.leader.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
   }
   op.needs_leader = true;
-  op.operation.integer = 0;
+  op.operation.fence = 0;
   op.tried.clear();
   route_again(op, now);
 }
@@ -548,7 +548,7 @@ void RequestRouter::begin(CoordinatedOp& op, const Operation& operation, Now now
   }
   if (operation.kind == OpKind::kWaitForReplicas) {
     op.quorum.write.needed =
-        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted(), 0,
+        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted, 0,
                                                  core_.topology.cluster().ring.list_length()) +
                              1);
     return parts_.writes.begin(op, operation, now);

@@ -157,7 +157,7 @@ void Evictor::start(Candidate victim, Now now) {
   eviction.kind = OpKind::kModify;
   eviction.modification = Modification::kEvict;
   eviction.flags = victim.is_string ? op_flag::kMergeable : OpFlags{0};
-  eviction.integer = static_cast<int64_t>(victim.digest);
+  eviction.expected_digest = victim.digest;
   evictions_[token].victim = std::move(victim);
   submit(token, std::move(eviction), now);
 }

@@ -422,11 +422,11 @@ Result<> add_keyspace(Config& config, Words words) {
   // not known yet, because the `replicas` directive may come later in the file.
   constexpr uint32_t kReplicasMax = 16;
   const std::vector<std::string_view> given(words.begin(), words.end());
-  Keyspace keyspace;
-  const std::string error = parse_keyspace(given, kReplicasMax, &keyspace);
-  if (!error.empty()) {
-    return make_error("is invalid: " + error);
+  Result<Keyspace> parsed = parse_keyspace(given, kReplicasMax);
+  if (!parsed) {
+    return make_error("is invalid: " + parsed.error());
   }
+  Keyspace& keyspace = *parsed;
   if (std::ranges::count(config.keyspaces, keyspace.pattern, &Keyspace::pattern) != 0) {
     return make_error("names '" + keyspace.pattern + "' twice");
   }

@@ -51,8 +51,8 @@ Result<> Checkpoint::for_each(const record::StoredKeyRange& range,
 Result<> Checkpoint::verify() {
   const auto ignore = [](const KeyRef&, const State&) {};
   // The keys and the hints sort before the round marks.
-  KINDRED_TRY(for_each({"", record::all_round_marks_range().end}, ignore));
-  return for_each(record::all_log_records_range(), ignore);
+  KINDRED_TRY(for_each({"", record::kind_range(record::StoredKind::kRoundMark).end}, ignore));
+  return for_each(record::kind_range(record::StoredKind::kLogRecord), ignore);
 }
 
 Result<> Checkpoint::unreadable(const std::string& why) const {

@@ -94,17 +94,18 @@ Result<std::vector<KeyEffect>> read_logged_effects(const Checkpoints& checkpoint
   for (const auto& checkpoint : checkpoints) {
     std::map<PartitionIndex, std::vector<atomic::LogRecord>> stored;
     const KeyPartitions partitions = checkpoint->config().partitions();
-    const Result<> read = checkpoint->for_each(
-        record::all_log_records_range(), [&](const KeyRef& key, const State& state) {
-          if (auto record = atomic::decode_log_record(state)) {
-            const auto layer = static_cast<uint32_t>(key.hash >> 32);
-            const uint16_t group = partitions.in_layer(key.partition, layer);
-            if (checkpoint->config().log_groups.is_current(
-                    group, core::Topology::number_of(record->promise.epoch))) {
-              stored[group].push_back(std::move(*record));
-            }
-          }
-        });
+    const Result<> read =
+        checkpoint->for_each(record::kind_range(record::StoredKind::kLogRecord),
+                             [&](const KeyRef& key, const State& state) {
+                               if (auto record = atomic::decode_log_record(state)) {
+                                 const auto layer = static_cast<uint32_t>(key.hash >> 32);
+                                 const uint16_t group = partitions.in_layer(key.partition, layer);
+                                 if (checkpoint->config().log_groups.is_current(
+                                         group, core::Topology::number_of(record->promise.epoch))) {
+                                   stored[group].push_back(std::move(*record));
+                                 }
+                               }
+                             });
     KINDRED_TRY(read);
     for (auto& [partition, records] : stored) {
       if (is_usable(checkpoint->node(), partition)) {
@@ -170,7 +171,7 @@ bool MergedKeys::is_clean(NodeId node, PartitionIndex partition) const {
 /// Opens a cursor for the checkpoint's records and one for each node for which it holds hints, and
 /// reads its progress in tombstone cleanup.
 Result<> MergedKeys::add_source(Checkpoint& checkpoint) {
-  record::StoredKeyRange hints = record::all_hints_range();
+  record::StoredKeyRange hints = record::kind_range(record::StoredKind::kHint);
   for (std::string prefix(1, kOwnRecords); !prefix.empty(); hints.begin = prefix + '\xff') {
     cursors_.push_back({checkpoint, prefix});
     KINDRED_TRY(cursors_.back().advance());
@@ -183,7 +184,7 @@ Result<> MergedKeys::add_source(Checkpoint& checkpoint) {
   }
   std::vector<core::RoundMark>& marks = marks_[checkpoint.node()];
   marks.resize(partitions_.count());
-  return checkpoint.for_each(record::all_round_marks_range(),
+  return checkpoint.for_each(record::kind_range(record::StoredKind::kRoundMark),
                              [&](const KeyRef& key, const State& state) {
                                for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
                                  marks[partitions_.in_layer(key.partition, layer)] =

@@ -41,9 +41,9 @@ class EngineCopier final : public pages::PageReader {
     for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
       KINDRED_TRY(copy(record::partition_range(slot, kSlotCount)));
     }
-    KINDRED_TRY(copy(record::all_hints_range()));
-    KINDRED_TRY(copy(record::all_round_marks_range()));
-    KINDRED_TRY(copy(record::all_log_records_range()));
+    KINDRED_TRY(copy(record::kind_range(record::StoredKind::kHint)));
+    KINDRED_TRY(copy(record::kind_range(record::StoredKind::kRoundMark)));
+    KINDRED_TRY(copy(record::kind_range(record::StoredKind::kLogRecord)));
     write();
     KINDRED_TRY(written_);
     KINDRED_TRY(engine_result(sync_if_possible(to_)));

@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "protocol/rdb/crc64.h"
+#include "protocol/rdb/fields.h"
 #include "protocol/rdb/file_reader.h"
 #include "server/transfer/command_sender.h"
 #include "server/transfer/copying.h"

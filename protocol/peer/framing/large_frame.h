@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "protocol/peer/framing/frame.h"
-#include "protocol/record/hash_stream.h"
+#include "protocol/record/hash.h"
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
 

@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "protocol/command/errors.h"
-#include "replication/types/type_table.h"
+#include "replication/types/data_type.h"
 #include "server/commands/common/options.h"
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_messages.h"

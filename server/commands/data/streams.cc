@@ -16,8 +16,7 @@
 #include "protocol/resp/number.h"
 #include "replication/types/packing.h"
 #include "replication/types/stream/stream.h"
-#include "replication/types/stream/stream_entries.h"
-#include "replication/types/stream/stream_groups.h"
+#include "replication/types/stream/stream_access.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/key_call.h"
@@ -496,7 +495,7 @@ void xgroup_delconsumer(KeyCall& call) {
 void xack(KeyCall& call) {
   if (auto ids = parse_stream_ids(call, call.args().subspan(3), call.arg(2))) {
     types::ConsumerGroup group(call.key(), call.arg(2));
-    call.reply().integer(static_cast<int64_t>(group.acknowledge(std::move(*ids))));
+    call.reply().integer(static_cast<int64_t>(group.acknowledge(*ids)));
   } else if (!reject_ids_if_present(call, call.arg(2))) {
     call.reply().integer(0);
   }
@@ -904,7 +903,7 @@ class ReadStreams {
       wait_->saw(key, outcome.state.highest_stamp());
     }
     memory_.add_value(outcome.value.size());
-    memory_.add(static_cast<uint64_t>(outcome.integer));
+    memory_.add(outcome.memory_bytes);
     if (outcome.value.bytes() != kNoEntries || (is_group_read() && ids_[key])) {
       results_[key] = outcome.value;
     }

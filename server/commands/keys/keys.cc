@@ -379,7 +379,7 @@ Operation wait_operation(Call& call, const AwaitedKey& key, int64_t replicas, ui
                     : call.session().write_history().has_sloppy_writes()
                         ? op_flag::kWholePartition | op_flag::kAwaitsHints
                         : op_flag::kWholePartition;
-  operation.set_replicas_wanted(replicas);
+  operation.replicas_wanted = replicas;
   if (call.spec().id == CommandId::kWaitaof) {
     operation.quorum.dw = 1;  // This makes the replicas sync, whatever their own settings are.
   }

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/rdb/functions.h"
+#include "protocol/rdb/payload.h"
 #include "protocol/resp/glob.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
@@ -397,10 +397,9 @@ void run_function_restore(Call& call) {
   if (args.failed()) {
     return;
   }
-  std::string error;
-  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax, &error);
+  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax);
   if (!bodies) {
-    return call.error("ERR " + error);
+    return call.error("ERR " + bodies.error());
   }
   Libraries libraries;
   libraries.reserve(bodies->size());
