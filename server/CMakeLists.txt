@@ -10,8 +10,9 @@ if(KINDRED_FUZZ)
 endif()
 kindred_library(node MODULES config tls log metrics admin console peers worker node
   DEPENDS kindred_commands OpenSSL::SSL spdlog::spdlog)
-kindred_library(transfer MODULES client terminal transfer DEPENDS kindred_storage OpenSSL::SSL)
-kindred_library(ctl DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_rocksdb kindred_transfer)
+kindred_library(transfer MODULES tools/client tools/terminal tools/transfer DEPENDS kindred_storage OpenSSL::SSL)
+kindred_library(ctl MODULES tools/ctl
+  DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_rocksdb kindred_transfer)
 
 # The console's files become one generated source, so editing them recompiles nothing else.
 set(web ${CMAKE_CURRENT_SOURCE_DIR}/console/web)
@@ -38,7 +39,7 @@ if(NOT KINDRED_SANITIZE)  # Sanitizers provide their own allocator.
   target_compile_definitions(kindred-server PRIVATE KINDRED_JEMALLOC)
 endif()
 
-kindred_program(kindred-ctl SOURCES ctl/main.cc DEPENDS kindred_ctl CLI11::CLI11)
+kindred_program(kindred-ctl SOURCES tools/ctl/main.cc DEPENDS kindred_ctl CLI11::CLI11)
 target_compile_definitions(kindred-ctl PRIVATE KINDRED_VERSION="${PROJECT_VERSION}")
 # Optimising the option parser and the reports would only lengthen the first ./kindred up.
 target_compile_options(kindred-ctl PRIVATE -O0)

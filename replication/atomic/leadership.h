@@ -7,8 +7,8 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
+#include "replication/atomic/leader/key_checks.h"
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/sites/site_requests.h"

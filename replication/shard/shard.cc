@@ -360,7 +360,7 @@ void Shard::tick(Now now) {
     bootstrap_.tick(now);
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
-    field_expirer_.tick(now);
+    element_expirer_.tick(now);
     damage_repair_.tick(now);
   }
   scrubber_.tick(now);
@@ -416,7 +416,7 @@ bool Shard::needs_tick() const {
          !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() || sync_.active() ||
          hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
          eraser_.active() || site_repair_.active() || waits_.active() || key_sync_.active() ||
-         core_.page_work.active() || field_expirer_.active() || scrubber_.active() ||
+         core_.page_work.active() || element_expirer_.active() || scrubber_.active() ||
          damage_repair_.active() || core_.store.has_keys_to_rewrite() || reaper_.active() ||
          round_lookup_.active();
 }

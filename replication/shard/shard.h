@@ -19,7 +19,7 @@
 #include "replication/core/waiting/key_waits.h"
 #include "replication/eviction/evictor.h"
 #include "replication/maintenance/damage_repair.h"
-#include "replication/maintenance/field_expirer.h"
+#include "replication/maintenance/element_expirer.h"
 #include "replication/maintenance/reaper.h"
 #include "replication/maintenance/replica_eraser.h"
 #include "replication/maintenance/tree_keeper.h"
@@ -258,7 +258,7 @@ class Shard {
   static constexpr uint64_t kTickMs = timing::kTickUs / 1000;
   /// While this is true, call tick() at least every kSlowTickMs, so that later work starts on time.
   bool needs_slow_tick() const {
-    return field_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
+    return element_expirer_.has_future_work() || core_.config.scrub_period_ms != 0;
   }
   static constexpr uint64_t kSlowTickMs = timing::kSlowTickUs / 1000;
 
@@ -380,7 +380,7 @@ class Shard {
   maintenance::RoundLookup round_lookup_{core_};
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;
-  maintenance::FieldExpirer field_expirer_{core_, leadership_, key_sync_, tree_keeper_};
+  maintenance::ElementExpirer element_expirer_{core_, leadership_, key_sync_, tree_keeper_};
   eviction::Evictor evictor_{core_, coordinator_};
   bool was_ready_to_leave_ = false;
   std::list<SlotListing> listings_;

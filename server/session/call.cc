@@ -1,9 +1,9 @@
 #include "server/session/call.h"
 
 #include "protocol/command/errors.h"
-#include "server/session/scripting/script_session.h"
+#include "server/session/procedures/key_access.h"
+#include "server/session/procedures/script_session.h"
 #include "server/session/service/outcome_text.h"
-#include "server/session/transactions/key_access.h"
 
 namespace kindred::session {
 

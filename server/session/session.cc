@@ -10,10 +10,10 @@
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
 #include "server/session/permissions.h"
-#include "server/session/scripting/script_session.h"
+#include "server/session/procedures/procedure_call.h"
+#include "server/session/procedures/routing.h"
+#include "server/session/procedures/script_session.h"
 #include "server/session/task.h"
-#include "server/session/transactions/procedure_call.h"
-#include "server/session/transactions/routing.h"
 
 namespace kindred::session {
 

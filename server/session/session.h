@@ -12,10 +12,10 @@
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
+#include "server/session/procedures/transaction.h"
 #include "server/session/pubsub/pubsub.h"
 #include "server/session/service/token.h"
 #include "server/session/task.h"
-#include "server/session/transactions/transaction.h"
 
 namespace kindred::session {
 

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "replication/health/memory_pressure.h"
-#include "server/session/transactions/together_advisor.h"
+#include "server/session/procedures/together_advisor.h"
 
 namespace kindred::session {
 

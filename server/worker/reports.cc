@@ -8,7 +8,7 @@
 
 #include "replication/base/fields.h"
 #include "server/load/hot_keys.h"
-#include "server/session/scripting/worker_scripts.h"
+#include "server/session/procedures/worker_scripts.h"
 
 namespace kindred::worker {
 

@@ -66,7 +66,7 @@ def allowed_library(path, included):
         return included.startswith(ENGINE_LIBRARIES.get(module[1], ("\0",)))
     if path.startswith("server/scripting/") and included.startswith(("lua", "sanitizer/")):
         return True
-    if path.startswith("server/ctl/") and included.startswith("CLI/"):
+    if path.startswith("server/tools/ctl/") and included.startswith("CLI/"):
         return True
     return included.startswith(SERVER_LIBRARIES)
 

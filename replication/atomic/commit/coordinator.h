@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "replication/atomic/commit/staged_transaction.h"
-#include "replication/atomic/execution/term_state.h"
+#include "replication/atomic/leader/term_state.h"
 
 // The coordinator's side of two-phase commit (docs/design/transactions.md).
 namespace kindred::atomic {

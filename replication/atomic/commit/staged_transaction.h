@@ -6,7 +6,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "replication/atomic/execution/term_state.h"
+#include "replication/atomic/leader/term_state.h"
 
 namespace kindred::atomic {
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/atomic/execution/key_checks.h"
+#include "replication/atomic/leader/key_checks.h"
 #include "replication/atomic/log/majority.h"
 #include "replication/base/timing.h"
 

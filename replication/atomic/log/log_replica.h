@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "replication/atomic/execution/leader.h"
+#include "replication/atomic/leader/leader.h"
 #include "replication/atomic/log/election.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/atomic/execution/key_checks.h"
+#include "replication/atomic/leader/key_checks.h"
 #include "replication/atomic/leader_network.h"
 #include "replication/core/shard_core.h"
 #include "replication/ports/site_messages.h"

@@ -10,9 +10,9 @@
 #include "server/commands/handlers.h"
 #include "server/report/map_writer.h"
 #include "server/session/diagnostics/ring_view.h"
+#include "server/session/procedures/together_advisor.h"
 #include "server/session/service/admin_requests.h"
 #include "server/session/task.h"
-#include "server/session/transactions/together_advisor.h"
 
 namespace kindred::commands {
 

@@ -16,7 +16,7 @@
 #include "server/report/traffic.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/permissions.h"
-#include "server/session/scripting/worker_scripts.h"
+#include "server/session/procedures/worker_scripts.h"
 
 namespace kindred::commands {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "replication/types/key.h"
 #include "server/session/call.h"
+#include "server/session/procedures/procedure_messages.h"
 #include "server/session/pubsub/key_events.h"
-#include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::commands {
 

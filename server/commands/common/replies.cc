@@ -6,8 +6,8 @@
 #include "protocol/command/errors.h"
 #include "replication/types/data_type.h"
 #include "server/commands/common/options.h"
-#include "server/session/transactions/procedure_call.h"
-#include "server/session/transactions/procedure_messages.h"
+#include "server/session/procedures/procedure_call.h"
+#include "server/session/procedures/procedure_messages.h"
 
 namespace kindred::commands {
 

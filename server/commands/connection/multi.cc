@@ -10,8 +10,8 @@
 #include "server/session/call.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/ring_view.h"
-#include "server/session/transactions/procedure_call.h"
-#include "server/session/transactions/routing.h"
+#include "server/session/procedures/procedure_call.h"
+#include "server/session/procedures/routing.h"
 
 namespace kindred::commands {
 namespace {

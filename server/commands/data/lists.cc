@@ -13,7 +13,7 @@
 #include "server/commands/common/key_wait.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/session/transactions/procedure_call.h"
+#include "server/session/procedures/procedure_call.h"
 
 namespace kindred::commands {
 namespace {

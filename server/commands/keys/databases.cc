@@ -15,9 +15,9 @@
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
-#include "server/session/scripting/script_session.h"
+#include "server/session/procedures/key_access.h"
+#include "server/session/procedures/script_session.h"
 #include "server/session/service/outcome_text.h"
-#include "server/session/transactions/key_access.h"
 
 // Implements the commands on whole databases, such as SCAN, DBSIZE and FLUSHDB.
 

@@ -18,8 +18,8 @@
 #include "server/scripting/shared_catalog.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/hub.h"
-#include "server/session/scripting/worker_scripts.h"
-#include "server/session/transactions/procedure_call.h"
+#include "server/session/procedures/procedure_call.h"
+#include "server/session/procedures/worker_scripts.h"
 
 namespace kindred::commands {
 namespace {

@@ -11,7 +11,7 @@
 #include "replication/base/assert.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
-#include "server/session/scripting/worker_scripts.h"
+#include "server/session/procedures/worker_scripts.h"
 
 namespace kindred::session {
 

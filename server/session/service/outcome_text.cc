@@ -4,8 +4,8 @@
 
 #include "replication/ports/large_ports.h"
 #include "replication/types/data_type.h"
+#include "server/session/procedures/worker_scripts.h"
 #include "server/session/request_memory.h"
-#include "server/session/scripting/worker_scripts.h"
 
 namespace kindred::session {
 

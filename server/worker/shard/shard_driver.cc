@@ -11,7 +11,7 @@
 #include "protocol/record/state_bytes.h"
 #include "replication/ports/large_ports.h"
 #include "server/config/resources.h"
-#include "server/session/scripting/command_runner.h"
+#include "server/session/procedures/command_runner.h"
 #include "server/storage/paged/page_batches.h"
 #include "server/storage/saved_replicas.h"
 #include "server/worker/settings.h"

@@ -1,4 +1,4 @@
-#include "server/client/endpoint.h"
+#include "server/tools/client/endpoint.h"
 
 #include <gtest/gtest.h>
 

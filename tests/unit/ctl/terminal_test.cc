@@ -3,7 +3,7 @@
 #include <clocale>
 #include <sstream>
 
-#include "server/terminal/terminal.h"
+#include "server/tools/terminal/terminal.h"
 
 namespace kindred::terminal {
 namespace {

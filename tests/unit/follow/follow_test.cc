@@ -5,9 +5,9 @@
 
 #include "protocol/rdb/payload.h"
 #include "replication/types/hash/hash.h"
-#include "server/transfer/follow/held_expiry.h"
-#include "server/transfer/follow/import_target.h"
-#include "server/transfer/follow/replica_link.h"
+#include "server/tools/transfer/follow/held_expiry.h"
+#include "server/tools/transfer/follow/import_target.h"
+#include "server/tools/transfer/follow/replica_link.h"
 
 namespace kindred::transfer {
 namespace {

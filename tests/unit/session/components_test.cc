@@ -8,7 +8,7 @@
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
 #include "server/session/diagnostics/stats.h"
-#include "server/session/transactions/procedure_messages.h"
+#include "server/session/procedures/procedure_messages.h"
 
 namespace kindred::components_test {
 

@@ -4,7 +4,7 @@
 #include "protocol/record/hash.h"
 #include "replication/base/bytes.h"
 #include "replication/types/items.h"
-#include "server/session/transactions/procedure_messages.h"
+#include "server/session/procedures/procedure_messages.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 

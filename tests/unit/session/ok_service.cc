@@ -8,8 +8,8 @@
 #include "replication/types/collections/elements.h"
 #include "server/commands/common/key_call.h"
 #include "server/session/hub.h"
-#include "server/session/scripting/command_runner.h"
-#include "server/session/transactions/key_access.h"
+#include "server/session/procedures/command_runner.h"
+#include "server/session/procedures/key_access.h"
 
 namespace kindred {
 

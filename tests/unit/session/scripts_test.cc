@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 
-#include "server/session/scripting/command_runner.h"
-#include "server/session/transactions/procedure_call.h"
+#include "server/session/procedures/command_runner.h"
+#include "server/session/procedures/procedure_call.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 

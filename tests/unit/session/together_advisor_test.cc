@@ -1,4 +1,4 @@
-#include "server/session/transactions/together_advisor.h"
+#include "server/session/procedures/together_advisor.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,7 +1,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/session/transactions/key_access.h"
+#include "server/session/procedures/key_access.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 #include "tests/unit/session/scripted_service.h"

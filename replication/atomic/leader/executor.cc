@@ -1,0 +1,842 @@
+#include "replication/atomic/leader/executor.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "replication/atomic/forwarder.h"
+#include "replication/base/assert.h"
+#include "replication/types/hash/hash.h"
+#include "replication/types/outcome_bytes.h"
+
+namespace kindred::atomic {
+
+namespace {
+
+constexpr size_t kLoggedReplyBytesMax = size_t{1} << 20;
+/// The maximum size of a read's reply that is kept for retries. It is lower than for writes,
+/// because replies from many read-only batches can accumulate in one log entry.
+constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
+
+size_t reply_bytes_of(const Outcome& outcome) {
+  return outcome.value.size() + value_bytes(outcome.state);
+}
+
+/// Returns false for small writes to a collection, which cannot exceed the size limits.
+bool may_be_oversized(const Operation& operation) {
+  return operation.value.size() >= kLargeValueBytes ||
+         operation.modification != Modification::kCommand;
+}
+
+/// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
+/// effect twice. If the first attempt was written, its timestamp is within kFenceWindow below
+/// `fence`. Repeating is safe if the key has not been written since that window began, or if it
+/// holds exactly the SET's value. A missing key may have had writes up to the timestamp `reaped`,
+/// whose tombstones have been removed.
+bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, Stamp reaped) {
+  if (std::max(head.highest_stamp(), head.never_written() ? reaped : 0) + kFenceWindow <= fence) {
+    return true;
+  }
+  return head.highest_stamp() <= fence && head.siblings.size() == 1 &&
+         head.siblings.front().type == kTypeString && head.siblings.front().value == set.value &&
+         head.siblings.front().expire_at_ms == set.expire_at_ms;
+}
+
+/// A migration drains the requests of clients, but a removal of expired fields can arrive later.
+/// Copying its result would supersede what the same writer has since written at the new location.
+bool expires_fields_of_closed_key(const Operation& operation,
+                                  const membership::ClusterConfig& cluster) {
+  return cluster.key_migration.is_under_way() &&
+         operation.modification == Modification::kRemoveExpiredFields &&
+         keys_closed_for_migration(cluster)(operation.key);
+}
+
+}  // namespace
+
+Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
+                   uint64_t time_ms)
+    : term_(context, log, std::move(has_promised), time_ms), decisions_(term_) {}
+
+void Executor::reply(const Request& request, ExecuteReply::Status status) {
+  const ExecuteRequest& message = request.message;
+  const bool is_done = status == ExecuteReply::Status::kDone;
+  term_.context.network.send(
+      request.reply_to, term_.group(),
+      ExecuteReply{message.requester, message.id, message.attempt, status,
+                   is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr,
+                   is_done ? request.versions : std::vector<KeyVersion>(), message.interruptions},
+      request.transfer);
+}
+
+void Executor::on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
+                          bool is_log_progressing, Now now) {
+  const auto known = requests_.find(message.id);
+  if (known == requests_.end()) {
+    return admit(from, transfer, message, now);
+  }
+  Request& request = known->second;
+  if (message.attempt > request.message.attempt) {
+    request.message.attempt = message.attempt;
+    request.reply_to = from;
+  }
+  if (message.is_query() && is_log_progressing) {
+    reply(request, ExecuteReply::Status::kInProgress);
+  }
+}
+
+const Value* Executor::earlier_outcome(const RequestId& id) const {
+  const Value* logged = term_.log.history().find(id);
+  if (logged == nullptr) {
+    logged = being_logged_.find(id);
+  }
+  return logged != nullptr ? logged : unlogged_.find(id);
+}
+
+void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now) {
+  core::ShardCore& core = term_.core;
+  Request arrived;
+  arrived.message = message;
+  arrived.reply_to = from;
+  arrived.transfer = transfer;
+  arrived.arrived_us = now.mono_us;
+  if (message.is_query()) {
+    return reply(arrived, ExecuteReply::Status::kMissing);
+  }
+  if (message.step != nullptr) {
+    // Only a transaction's first message creates its participant.
+    if (message.step->kind == TransactionStep::Kind::kLock && message.step->number == 1 &&
+        message.grouping == core.topology.log_groups().epoch &&
+        core.topology.cluster().barrier == 0) {
+      participants_.try_emplace(message.step->transaction, term_, *message.step, now);
+    }
+    return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
+  }
+  const RequestId predecessor{message.id.source, message.after};
+  const bool is_early = message.after != 0 && !requests_.contains(predecessor) &&
+                        earlier_outcome(predecessor) == nullptr;
+  if (is_early || requests_.size() >= core.config.operations_max) {
+    return reply(arrived, ExecuteReply::Status::kOutOfOrder);
+  }
+  Request& request = requests_.emplace(message.id, std::move(arrived)).first->second;
+  const Operation& operation = request.operation();
+  if (operation.modification == Modification::kProcedure) {
+    const RequestScope scope(operation.tag);
+    request.procedure = message.is_exhausted() ? nullptr : core.ports.make_procedure(operation);
+    if (request.procedure != nullptr) {
+      core.completed_procedures.set(request.procedure->position(), /*is_completed=*/false);
+    }
+  } else {
+    request.site_writes = term_.site_writes_for(message);
+  }
+
+  if (operation.blocked_since != 0 && operation.kind == OpKind::kModify) {
+    const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.group());
+    held_.emplace(ticket, message.id);
+    core.woken_retries.hold(operation.key.hash, operation.blocked_since, ticket);
+  } else {
+    queue_.push_back(&request);
+  }
+}
+
+void Executor::release(uint64_t ticket) {
+  if (const auto held = held_.extract(ticket); !held.empty()) {
+    queue_.push_back(&requests_.at(held.mapped()));
+  }
+}
+
+bool Executor::follows_queued(const Request& request) const {
+  if (request.message.after == 0) {
+    return false;
+  }
+  const auto predecessor = requests_.find({request.message.id.source, request.message.after});
+  return predecessor != requests_.end() && predecessor->second.phase == Phase::kQueued;
+}
+
+void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
+  // Until then, the log may hold writes and prepared transactions that this leader has not seen.
+  KINDRED_ASSERT(
+      term_.log.entries().committed().term == term_.log.promise().term,
+      "A leader executes requests only after it has committed an entry of its own term.");
+  if (term_.working_set.is_sealing()) {
+    return;
+  }
+  if (!std::exchange(is_restored_, true)) {
+    // Lock the keys of the transactions that earlier leaders prepared, before any other lock is
+    // taken.
+    for (const auto& [id, logged] : term_.log.transactions().prepared()) {
+      // Replace any Participant that a duplicate of the transaction's first message has created.
+      participants_.erase(id);
+      participants_.try_emplace(id, term_, logged);
+    }
+    decisions_.restore();
+  }
+  if (!queue_.empty() || !concurrent_.empty() || term_.working_set.merges_early()) {
+    term_.working_set.merge_partitions(now);
+  }
+  term_.working_set.release_applied();
+  for (auto next = participants_.begin(); next != participants_.end();) {
+    next->second.run(relog_through, now);
+    next = next->second.has_ended() ? participants_.erase(next) : std::next(next);
+  }
+  if (!is_handing_over) {
+    run_concurrent(now);
+    run_queue(now);
+  }
+  decisions_.run(relog_through, now);
+}
+
+void Executor::run_concurrent(Now now) {
+  for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
+    Request& request = **next;
+    const RequestScope scope(request.message.tag());
+    const bool is_executed = request.message.step != nullptr  ? run_step(request, now)
+                             : request.run != nullptr         ? run_procedure(request, now)
+                             : request.large_write != nullptr ? finish_large_write(request)
+                             : request.background             ? finish_background(request, now)
+                                                              : run_operation(request, now);
+    next = is_executed ? concurrent_.erase(next) : std::next(next);
+  }
+}
+
+void Executor::run_queue(Now now) {
+  for (auto next = queue_.begin(); next != queue_.end() && !term_.batch.is_full();) {
+    const auto position = next++;
+    if (try_execute(**position, now)) {
+      queue_.erase(position);
+    } else if ((*position)->is_concurrent) {
+      concurrent_.splice(concurrent_.end(), queue_, position);
+    }
+  }
+}
+
+bool Executor::try_execute(Request& request, Now now) {
+  if (!request.is_new && !follows_queued(request) && answer_from_history(request)) {
+    return true;
+  }
+  const Operation& operation = request.operation();
+  const RequestScope scope(operation.tag);
+  if (request.message.is_exhausted()) {
+    // Once the history has shown that no attempt was logged, it is certain that none took effect.
+    return request.is_new && complete(request, failure(OutcomeCode::kInterrupted));
+  }
+  if (request.message.grouping != term_.core.topology.log_groups().epoch) {
+    // The key may have left this group. Once the history has shown that the request was not
+    // executed here, its sender submits it again. So it does with the rest of the pipeline.
+    return request.is_new && complete(request, failure(OutcomeCode::kNotAReplica));
+  }
+  const bool is_procedure = operation.modification == Modification::kProcedure;
+  const bool is_executable = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
+                             operation.kind == OpKind::kModify;
+  if (!is_executable || (is_procedure && request.procedure == nullptr) ||
+      term_.core.topology.with_partition(operation.key).partition != operation.key.partition ||
+      term_.core.topology.log_group(operation.key.partition) != term_.group() ||
+      operation.key.hint_for != 0) {
+    return complete(request, failure(OutcomeCode::kStorageFailed));
+  }
+  if (!term_.log.are_sources_released() || term_.core.topology.cluster().barrier != 0) {
+    // A source may be waiting for a transaction in doubt, and a barrier's owner may have failed.
+    // Refuse the request before it times out, so that its client knows that nothing was applied.
+    return request.is_new &&
+           now.mono_us > request.arrived_us + term_.context.request_timeout_us() / 2 &&
+           complete(request, failure(OutcomeCode::kKeyInDoubt));
+  }
+  if (is_procedure && term_.context.pause) {
+    return false;
+  }
+  if (request.site_writes != nullptr) {
+    const SiteWrites::Status status = request.site_writes->obtain(operation.key, now);
+    if (status != SiteWrites::Status::kStored) {
+      return status == SiteWrites::Status::kFailed && !follows_queued(request) &&
+             complete(request, term_.load_failure());
+    }
+  }
+  // Start loading the keys before checking whether the request must wait, so that the loads of all
+  // queued requests overlap.
+  if (!load_declared_keys(request, now) || follows_queued(request)) {
+    return false;
+  }
+  if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
+      would_overtake_waiters(operation)) {
+    return complete(request, Outcome{});
+  }
+  return is_procedure ? run_procedure(request, now) : run_operation(request, now);
+}
+
+/// Returns true if a new blocking pop must queue behind the clients that wait for its key. Across a
+/// WAN, queueing costs several round trips, so the pop may take an element that none of them needs.
+bool Executor::would_overtake_waiters(const Operation& operation) {
+  const size_t takers = term_.core.key_changes.takers(operation.key.hash);
+  if (takers == 0 || term_.log.distance_us() == 0) {
+    return takers != 0;
+  }
+  const types::StagedKey& key = term_.working_set.get(operation.key).current;
+  const auto is_poppable = [](uint8_t type) { return type == kTypeList || type == kTypeSortedSet; };
+  if (key.is_large()) {
+    return !is_poppable(key.collection()->type()) || key.collection()->count() <= takers;
+  }
+  return std::cmp_less_equal(
+      std::ranges::count_if(key.head().siblings, is_poppable, &Sibling::type), takers);
+}
+
+bool Executor::answer_from_history(Request& request) {
+  const RequestId& id = request.message.id;
+  request.is_new = true;
+  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
+    return false;
+  }
+  if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
+    Outcome outcome;
+    const bool is_kept = earlier->size() != 0 &&
+                         types::decode_logged_reply(earlier->bytes(), &outcome, &request.versions);
+    return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
+  }
+  const bool may_be_forgotten =
+      request.message.is_in_doubt && id.sequence <= term_.log.history().horizon().requests;
+  const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
+                           being_logged_.is_finished(id);
+  return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
+}
+
+bool Executor::load_declared_keys(Request& request, Now now) {
+  const std::span<const KeyRef> keys = request.procedure != nullptr
+                                           ? request.procedure->declared_keys()
+                                           : std::span(&request.operation().key, 1);
+  const auto use = request.operation().kind == OpKind::kModify ? WorkingSet::Use::kAtomic
+                                                               : WorkingSet::Use::kPlain;
+  for (size_t i = request.loaded_keys; i < keys.size(); ++i) {
+    const KeyRef key = term_.core.topology.with_partition(keys[i]);
+    WorkingKey* own = term_.core.topology.log_group(key.partition) == term_.group()
+                          ? &term_.working_set.get(key)
+                          : nullptr;
+    const bool is_loaded = own == nullptr || own->lock.holder != nullptr ||
+                           term_.working_set.make_ready(*own, use, now);
+    request.loaded_keys += is_loaded && request.loaded_keys == i ? 1 : 0;
+  }
+  return request.loaded_keys == keys.size();
+}
+
+/// Reconciles the request's key with a majority of replicas, and returns true once that has
+/// succeeded or failed. This fetches the write that the leader is asked to confirm, because a
+/// majority has already stored it.
+bool Executor::is_checked(Request& request, Now now) {
+  if (core::LocalKeyState stored; request.check == Check::kNotStarted &&
+                                  !request.message.dot.is_zero() &&
+                                  term_.core.store.peek(request.operation().key, &stored) &&
+                                  stored.state.context.covers(request.message.dot)) {
+    request.check = Check::kPassed;
+  }
+  if (request.check == Check::kNotStarted) {
+    request.check = Check::kRunning;
+    const auto then = [this, id = request.message.id](bool ok, Now) {
+      if (const auto waiting = requests_.find(id); waiting != requests_.end()) {
+        waiting->second.check = ok ? Check::kPassed : Check::kFailed;
+        term_.wake();
+      }
+    };
+    term_.working_set.check(request.operation().key, then, now);
+  }
+  return request.check != Check::kRunning;
+}
+
+/// Returns true if the request must wait because another request has locked its key. A write always
+/// queues for the lock. A read waits only if the lock holder may already have committed in another
+/// group, or may extend the TTL of a key that the read would report as expired.
+bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
+  if (key.lock.holder == nullptr) {
+    return false;
+  }
+  if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
+    if (!key.is_open || key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
+      return key.prepared.has_value();
+    }
+  }
+  return !acquire_lock(request, key, now);
+}
+
+bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
+  if (request.lock == nullptr) {
+    request.lock = std::make_unique<LockOwner>(term_.context, term_.group(),
+                                               term_.age_for(request.message, now));
+  }
+  return request.lock->acquire(key.lock);
+}
+
+bool Executor::run_operation(Request& request, Now now) {
+  const Operation& operation = request.operation();
+  const ExecuteRequest::Purpose purpose = request.message.purpose;
+  // A DGET must see the DPUTs that were answered before they reached this leader.
+  const bool needs_check = purpose == ExecuteRequest::Purpose::kConfirmWrite ||
+                           (operation.kind == OpKind::kRead && operation.is_versioned());
+  if (needs_check && !is_checked(request, now)) {
+    return false;
+  }
+  const bool is_atomic = operation.kind == OpKind::kModify;
+  WorkingKey& key = term_.working_set.get(operation.key);
+  if (awaits_lock(request, key, now)) {
+    request.is_concurrent = true;
+    const OutcomeCode error = key.lock.holder->error_for_waiters();
+    return error != OutcomeCode::kOk && complete(request, failure(error));
+  }
+  const core::DamagedKeys& damage = term_.core.store.damage();
+  if (request.awaits_repair && damage.is_repairing(operation.key.hash)) {
+    return false;
+  }
+  if (std::exchange(request.awaits_repair, false) && key.phase == WorkingKey::Phase::kFailed) {
+    term_.working_set.unload(key);
+  }
+  if (!term_.working_set.make_ready(
+          key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now)) {
+    return false;
+  }
+  if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
+    request.awaits_repair = damage.is_repairing(operation.key.hash);
+    return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
+  }
+  if (std::optional<Outcome> instead; has_priority_keys(operation, now, &instead)) {
+    request.lock.reset();  // The holder of a priority key may be waiting for this key.
+    return instead && complete(request, std::move(instead));
+  }
+  ++term_.core.metrics.leader_requests;
+  if (operation.kind == OpKind::kRead) {
+    return run_read(request, key, now);
+  }
+  return purpose == ExecuteRequest::Purpose::kExecute ? run_write(request, operation, key, 0, now)
+                                                      : order_plain_write(request, key, now);
+}
+
+/// Returns true if a pop must not run, because one of its Command::priority_keys may have
+/// elements. It then sets `outcome`, unless the request has to wait for one of those keys.
+bool Executor::has_priority_keys(const Operation& operation, Now now,
+                                 std::optional<Outcome>* outcome) {
+  if (operation.modification != Modification::kCommand ||
+      !operation.has_flag(op_flag::kHasPriorityKeys)) {
+    return false;
+  }
+  types::Command pop;
+  if (!types::decode_command(operation.value.bytes(), &pop)) {
+    return false;  // Executing it reports the error.
+  }
+  std::vector<WorkingKey*> keys;
+  bool are_ready = true;
+  for (const KeyRef& name : pop.priority_keys) {
+    const KeyRef placed = term_.core.topology.with_partition(name);
+    if (term_.core.topology.log_group(placed.partition) != term_.group()) {
+      continue;
+    }
+    WorkingKey& key = *keys.emplace_back(&term_.working_set.get(placed));
+    if (key.prepared && key.lock.holder->error_for_waiters() != OutcomeCode::kOk) {
+      *outcome = failure(key.lock.holder->error_for_waiters());
+      return true;
+    }
+    are_ready &= !key.prepared && term_.working_set.make_ready(key, WorkingSet::Use::kPlain, now);
+  }
+  if (!are_ready) {
+    return true;
+  }
+  const uint64_t now_ms = term_.advance_time(now).now_ms;
+  for (const WorkingKey* key : keys) {
+    if (key->phase == WorkingKey::Phase::kFailed) {
+      *outcome = term_.load_failure(key->name.hash());
+      return true;
+    }
+    const State summary = key->current.is_large() ? key->current.collection()->summary() : State();
+    const Sibling* found =
+        types::winner(key->current.is_large() ? summary : key->current.head(), now_ms);
+    if (found != nullptr && found->type == pop.popped_type) {
+      outcome->emplace().is_skipped = true;
+      return true;
+    }
+  }
+  return false;
+}
+
+/// A read that continues in the background needs no lock, because it works on a snapshot.
+bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
+  const Operation& operation = request.operation();
+  if (request.read_digest != 0 && request.read_digest != key.current.digest()) {
+    // The read is being repeated after a repair, and could see writes that follow it in a pipeline.
+    return complete(request, term_.load_failure());
+  }
+  // Advance the leader's clock to the time at which the read was sent, so that a key that the
+  // sending node saw as expired is expired here too.
+  const types::StagingContext staging = term_.staging_for(
+      operation.key, term_.advance_time(now, stamp_unix_ms(request.message.id.sequence)));
+  request.read_ms = staging.time.now_ms;
+  if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &key.current)) {
+    return complete(request, std::move(outcome));
+  }
+  request.lock.reset();
+  request.is_concurrent = true;
+  request.read_digest = key.current.is_large() ? key.current.digest() : 0;
+  request.background.emplace(term_, operation, staging, key.current);
+  return false;
+}
+
+/// Confirms or repeats a write that bypassed the log, so that it is ordered with the atomic
+/// commands on its key. The write has already taken effect if an atomic command has read it. For a
+/// confirmation, it is also enough that the write is the key's latest.
+bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
+  const Dot& dot = request.message.dot;
+  Outcome outcome;
+  outcome.dot = dot;
+  outcome.applied = term_.working_set.has_observed(dot);
+  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
+    outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
+    return complete(request, std::move(outcome));
+  }
+  if (outcome.applied) {
+    return complete(request, std::move(outcome));
+  }
+  // If the dot has no actor, the SET's exact version is unknown, and `dot.stamp` is only an upper
+  // bound on its timestamp.
+  const bool is_safe =
+      dot.actor == 0 ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
+                                           term_.core.round_marks.stamp_floor(key.name.partition()))
+                     : dot.stamp > term_.log.set_horizon();
+  if (!is_safe) {
+    // Repeating the SET might apply it twice, so report that nothing was written.
+    outcome.dot = {};
+    return complete(request, std::move(outcome));
+  }
+  Operation set = request.operation();
+  const Stamp above = std::max(dot.stamp, std::exchange(set.stamp_above, 0));
+  return run_write(request, set, key, above, now);
+}
+
+bool Executor::run_write(Request& request, const Operation& operation, WorkingKey& key, Stamp above,
+                         Now now) {
+  KINDRED_ASSERT(!key.is_open, "Only the holder of its lock writes an open key.");
+  KINDRED_ASSERT(key.lock.holder == nullptr || key.lock.holder == request.lock.get(),
+                 "A write waits while another request has locked its key.");
+  if (operation.modification == Modification::kEvict &&
+      !is_evictable(term_.core.topology.cluster().keyspaces, operation.key.key)) {
+    return complete(request, Outcome{});  // The requester did not know of the opt-out yet.
+  }
+  if (expires_fields_of_closed_key(operation, term_.core.topology.cluster())) {
+    return complete(request, Outcome{});
+  }
+  types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
+  staging.stamp_above = std::max(staging.stamp_above, above);
+  // A key that is already in the batch is changed in place, unless the write may have to be undone.
+  const bool needs_snapshot = !key.is_in_batch || may_be_oversized(operation);
+  types::StagedKey changed = needs_snapshot ? key.current : std::move(key.current);
+  if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &changed)) {
+    return accept_write(request, key, std::move(changed), std::move(*outcome), needs_snapshot, now);
+  }
+  key.current = std::move(changed);
+  open_key(request, key, now);
+  request.background.emplace(term_, operation, staging, key.current);
+  return false;
+}
+
+/// Lets a write continue later, while other requests run.
+void Executor::open_key(Request& request, WorkingKey& key, Now now) {
+  const bool is_locked = acquire_lock(request, key, now);
+  KINDRED_ASSERT(is_locked, "A write runs only while no other request has locked its key.");
+  key.is_open = request.is_concurrent = true;
+}
+
+bool Executor::finish_background(Request& request, Now now) {
+  const Operation& operation = request.operation();
+  if (!request.background->is_done()) {
+    if (operation.modification == Modification::kCommand &&
+        operation.value.size() >= kLargeRecordBytes) {
+      term_.core.large.note_progress(kVeryLargeProgressId);
+    }
+    return false;
+  }
+  const bool writes = operation.kind != OpKind::kRead;
+  WorkingKey& key = term_.working_set.get(operation.key);
+  if (writes) {
+    key.is_open = false;
+    term_.wake();  // Reads that wait for the key to be reloaded are not in the lock's queue.
+  }
+  if (request.background->has_failed()) {
+    term_.working_set.release_later(key);
+    request.background.reset();
+    request.awaits_repair = term_.core.store.damage().is_repairing(operation.key.hash);
+    return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
+  }
+  types::StagedKey changed;
+  Outcome outcome = request.background->take(&changed);
+
+  request.background.reset();
+  return writes ? accept_write(request, key, std::move(changed), std::move(outcome),
+                               /*has_base=*/true, now)
+                : complete(request, std::move(outcome));
+}
+
+/// Adds an executed write to the batch, or starts a LargeWrite. If the result is too large to
+/// store, the request fails. `has_base` says whether `key` still holds its state before the write.
+bool Executor::accept_write(Request& request, WorkingKey& key, types::StagedKey changed,
+                            Outcome outcome, bool has_base, Now now) {
+  const Operation& operation = request.operation();
+  OutcomeCode error = OutcomeCode::kOk;
+  if (!outcome.dot.is_zero()) {
+    const size_t bytes =
+        may_be_oversized(operation) && !(changed.is_large() && key.current.is_large())
+            ? changed.value_bytes()
+            : operation.value.size();
+    error = term_.working_set.size_error(bytes);
+    term_.core.clock.observe(now.cluster_ms, outcome.dot.stamp);
+    if (error == OutcomeCode::kOk && has_base &&
+        LargeWrite::is_needed(term_.core.config, key.current, changed, bytes)) {
+      open_key(request, key, now);
+      request.outcome = std::make_shared<const Outcome>(std::move(outcome));
+      request.large_write = std::make_unique<LargeWrite>(
+          term_, std::vector<LargeWrite::Change>{{&key, std::move(changed)}});
+      return finish_large_write(request);
+    }
+    term_.batch.bytes += error == OutcomeCode::kOk ? bytes : 0;
+  }
+  if (operation.kind == OpKind::kModify) {
+    term_.working_set.note_read(key);
+  }
+  term_.working_set.note_write(key);
+  if (error != OutcomeCode::kOk) {
+    return complete(request, failure(error));
+  }
+  key.current = std::move(changed);
+  return complete(request, std::move(outcome));
+}
+
+bool Executor::finish_large_write(Request& request) {
+  const LargeWrite::Status status = request.large_write->advance();
+  if (status == LargeWrite::Status::kWaiting) {
+    return false;
+  }
+  const Operation& operation = request.operation();
+  WorkingKey& key = term_.working_set.get(operation.key);
+  key.is_open = false;
+  if (status == LargeWrite::Status::kFailed) {
+    term_.working_set.release_later(key);
+    return complete(request, request.large_write->error(operation.key.hash));
+  }
+  if (operation.kind == OpKind::kModify) {
+    term_.working_set.note_read(key);
+  }
+  key.unobserved_set = {};
+  return complete(request, std::nullopt);
+}
+
+bool Executor::runs_long_operation(Now now) const {
+  const auto has_started = [](const Request* request) {
+    return request->background || request->run != nullptr || request->large_write != nullptr;
+  };
+  if (term_.fragments.is_active() && term_.log.is_suitable_leader()) {
+    return true;
+  }
+  return std::ranges::any_of(concurrent_, has_started) &&
+         term_.core.peers.is_progressing(LargeRecordPorts::kAnyKey, now);
+}
+
+bool Executor::run_procedure(Request& request, Now now) {
+  if (request.run == nullptr) {
+    request.run =
+        std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure), now);
+    ++term_.core.metrics.leader_requests;
+  }
+  std::optional<Outcome> outcome = request.run->advance(decisions_, now);
+
+  if (ProcedureAttempt* attempt = request.run->attempt(); attempt != nullptr) {
+    request.age = attempt->locks().procedure_age(request.message.interruptions != 0);
+  }
+  request.is_concurrent = true;  // If it has not ended, it blocks only the keys that it has locked.
+  if (outcome && outcome->code == OutcomeCode::kOk && request.message.site != nullptr) {
+    request.versions = request.run->attempt()->seen_versions();
+  }
+  return outcome && complete(request, std::move(outcome));
+}
+
+bool Executor::run_step(Request& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const TransactionStep& step = *request.message.step;
+  std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
+                                         ? answer_inquiry(step)
+                                         : try_participant_step(request.message, now);
+  if (!result) {
+    return false;
+  }
+  request.outcome = std::move(result->outcome);
+  request.step_reply = std::move(result->reply);
+  if (result->awaits_log) {
+    return complete(request, std::nullopt);
+  }
+  reply(request, ExecuteReply::Status::kDone);
+  requests_.erase(RequestId(request.message.id));
+  return true;
+}
+
+std::optional<StepResult> Executor::try_participant_step(const ExecuteRequest& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const Kind kind = request.step->kind;
+  const auto found = participants_.find(request.step->transaction);
+  if (found == participants_.end()) {
+    // A commit for an unknown transaction is normally a duplicate. Acknowledge it only after a
+    // majority confirms that this node still leads, because a newer leader might hold the prepared
+    // transaction.
+    return kind == Kind::kCommit ? StepResult::confirmed(StepReply::Status::kOk)
+                                 : StepResult::immediate(StepReply::Status::kAborted);
+  }
+  std::optional<StepResult> result = found->second.try_step(request, now);
+  if (found->second.has_ended()) {
+    participants_.erase(found);
+  }
+  return result;
+}
+
+/// Tells a participant the status of a transaction that this group coordinates. A transaction
+/// that is neither running nor recorded as committed is reported as aborted (presumed abort).
+StepResult Executor::answer_inquiry(const TransactionStep& step) {
+  using Status = StepReply::Status;
+  // A final answer waits for the log. The decision may not be committed yet, and without one, a
+  // newer leader could hold it.
+  if (decisions_.contains(step.transaction)) {
+    return StepResult::confirmed(Status::kCommitted);
+  }
+  for (Request* request : concurrent_) {
+    ProcedureAttempt* attempt = request->attempt();
+    if (attempt != nullptr && attempt->remote() != nullptr &&
+        attempt->remote()->id() == step.transaction) {
+      if (step.kind == TransactionStep::Kind::kWound) {
+        attempt->locks().wound();
+      }
+      return StepResult::immediate(Status::kOk, failure(attempt->locks().error_for_waiters()));
+    }
+  }
+  return StepResult::confirmed(Status::kAborted);
+}
+
+bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
+  KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
+  request.phase = Phase::kExecuted;
+  if (outcome &&
+      (outcome->code == OutcomeCode::kInterrupted || outcome->code == OutcomeCode::kNotAReplica)) {
+    // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
+    request.message.replicas = request.message.synced = 0;
+  }
+  if (std::exchange(request.site_writes, nullptr) != nullptr && request.loaded_keys != 0) {
+    const WorkingKey& key = term_.working_set.get(request.operation().key);
+    request.versions.push_back({key.name, key.current.head().context, term_.core.self});
+  }
+  request.run.reset();
+  request.background.reset();
+  request.large_write.reset();
+  request.lock.reset();
+  if (outcome) {
+    outcome->read_ms = request.read_ms;
+    term_.batch.bytes += reply_bytes_of(*outcome);
+    request.outcome = std::make_shared<const Outcome>(std::move(*outcome));
+  }
+  ++term_.batch.operations;
+  open_.push_back(request.message.id);
+  return true;
+}
+
+/// Encodes the reply that is kept for retries. The result is empty if the reply is too large.
+Value Executor::logged_outcome(const Request& request, bool is_logged) {
+  const Operation& operation = request.operation();
+  const bool may_write = is_logged && operation.kind != OpKind::kRead;
+  // The version that a single-key command wrote follows from its outcome.
+  const bool has_versions = may_write && operation.modification == Modification::kProcedure;
+  const std::span<const KeyVersion> versions(request.versions.data(),
+                                             has_versions ? request.versions.size() : 0);
+  const bool is_kept =
+      request.outcome != nullptr && reply_bytes_of(*request.outcome) + versions.size_bytes() <=
+                                        (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
+  return is_kept ? Value::taken(types::encode_logged_reply(*request.outcome, versions)) : Value();
+}
+
+Executor::Batch Executor::seal(Now now) {
+  const LogPosition last = term_.log.entries().last();
+  LogEntry entry;
+  entry.position = {term_.log.promise().term, last.index + 1};
+  entry.previous_term = last.term;
+  term_.working_set.seal(&entry);
+  OpenBatch batch = std::exchange(term_.batch, {});
+  const bool is_logged = !entry.effects.empty() || !entry.observed_sets.empty() ||
+                         batch.has_records() || batch.has_large_write ||
+                         term_.fragments.has_bytes_left();
+  merge_effects(std::move(batch.committed), &entry.effects);
+  entry.prepared = std::move(batch.prepared);
+  entry.resolved = std::move(batch.resolved);
+  entry.decisions = std::move(batch.decisions);
+  entry.must_sync = batch.must_sync;
+  KINDRED_ASSERT(are_sorted(entry.effects), "An entry has one effect for each key.");
+  if (is_logged) {
+    entry.fragment = term_.fragments.next();
+    entry.replies = std::exchange(unlogged_, {}).replies();
+    if (!term_.log.entries().has_uncommitted()) {
+      being_logged_ = {};
+    }
+    being_logged_.add(entry.replies, {}, now);
+  }
+  for (const RequestId& id : open_) {
+    Request& request = requests_.at(id);
+    KINDRED_ASSERT(request.phase == Phase::kExecuted, "A request is in one batch.");
+    request.phase = Phase::kSealed;
+    entry.must_sync = entry.must_sync || request.message.synced > 0;
+    if (request.message.step != nullptr) {
+      // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
+      continue;
+    }
+    entry.replies.push_back(
+        {id, request.message.finished_below, logged_outcome(request, is_logged)});
+  }
+  if (!is_logged) {
+    unlogged_.add(entry.replies, {}, now);
+  }
+  return {is_logged ? seal_entry(entry) : nullptr, std::exchange(open_, {})};
+}
+
+void Executor::answer(const RequestId& id, std::optional<Outcome> error) {
+  const auto answered = requests_.extract(id);
+  Request& request = answered.mapped();
+  KINDRED_ASSERT(request.phase == Phase::kSealed, "Only a replicated request is answered.");
+  if (error) {
+    request.outcome = std::make_shared<const Outcome>(std::move(*error));
+  }
+  reply(request,
+        request.outcome != nullptr ? ExecuteReply::Status::kDone : ExecuteReply::Status::kUnknown);
+}
+
+bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const {
+  return term_.working_set.is_writing_any(matches) ||
+         std::ranges::any_of(requests_, [&](const auto& one) {
+           const Request& request = one.second;
+           const ProcedureAttempt* attempt = request.attempt();
+           return (request.message.operation != nullptr && matches(request.operation().key)) ||
+                  (attempt != nullptr && attempt->remote() != nullptr &&
+                   attempt->remote()->uses_any(matches));
+         });
+}
+
+bool Executor::has_procedure(const std::function<bool(const ProcedureAge&)>& matches) const {
+  const auto accepts = [&](const std::optional<ProcedureAge>& age) { return age && matches(*age); };
+  return std::ranges::any_of(requests_, [&](const auto& one) { return accepts(one.second.age); }) ||
+         std::ranges::any_of(participants_,
+                             [&](const auto& one) { return accepts(one.second.age()); });
+}
+
+bool Executor::has_started_procedures() const {
+  return std::ranges::any_of(requests_, [](const auto& one) {
+    const Request& request = one.second;
+    return request.message.step == nullptr &&
+           request.operation().modification == Modification::kProcedure &&
+           (request.run != nullptr || request.phase != Phase::kQueued);
+  });
+}
+
+void Executor::resign() {
+  for (const auto& [id, request] : requests_) {
+    const ProcedureAttempt* attempt = request.attempt();
+    const bool has_begun = request.phase == Phase::kExecuted || request.background ||
+                           request.large_write != nullptr ||
+                           (attempt != nullptr && attempt->has_begun());
+    reply(request, request.phase == Phase::kSealed ? ExecuteReply::Status::kDeposed
+                   : has_begun                     ? ExecuteReply::Status::kInterrupted
+                                                   : ExecuteReply::Status::kRefused);
+  }
+}
+
+}  // namespace kindred::atomic

@@ -1,0 +1,186 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "replication/atomic/commit/coordinator.h"
+#include "replication/atomic/commit/participant.h"
+#include "replication/atomic/leader/procedure_attempt.h"
+#include "replication/atomic/leader/term_state.h"
+
+namespace kindred::atomic {
+
+/// Executes the requests of one group at its leader, and collects their writes into batches
+/// that become log entries. Requests run one at a time. A request that waits for a lock, for the
+/// disk, for another group or for its next time slice lets later ones pass, and its key locks
+/// isolate it from them.
+///
+/// An Executor lives for one leader term. The Leader replicates the batches and decides when to
+/// reply.
+class Executor {
+ public:
+  /// A group of executed requests that is replicated as one log entry and then answered.
+  struct Batch {
+    SharedEntry entry;  // The log entry, or null if the requests wrote nothing.
+    std::vector<RequestId> requests;
+  };
+
+  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
+  Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
+           uint64_t time_ms);
+
+  /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
+  /// to `from` with the message id `transfer`.
+  void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
+                  bool is_log_progressing, Now now);
+  /// Queues the retry of a blocking command, such as BLPOP, that `ticket` identifies. The retry was
+  /// held back so that the client that has waited longest is served first.
+  void release(uint64_t ticket);
+  void wake_procedure() { ++term_.procedure_wakes; }
+
+  /// Executes the queued requests that are ready, until the current batch is full. Two-phase commit
+  /// records at log indexes up to `relog_through` are appended again, so that the old entries can
+  /// be truncated. If `is_handing_over`, it executes nothing, because the work would be lost.
+  void run(LogIndex relog_through, bool is_handing_over, Now now);
+  void tick(Now now) { term_.working_set.tick(now, queue_.size()); }
+
+  bool has_open_batch() const {
+    return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left();
+  }
+  /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
+  Batch seal(Now now);
+  const ExecuteRequest& request(const RequestId& id) const { return requests_.at(id).message; }
+  /// Replies to a request that seal() has returned. If `error` is set, it replaces the result.
+  void answer(const RequestId& id, std::optional<Outcome> error = std::nullopt);
+  /// Tells the senders of all unanswered requests to retry at the next leader.
+  void resign();
+
+  FragmentStream& fragments() { return term_.fragments; }
+  WorkingSet& working_set() { return term_.working_set; }
+  const WorkingSet& working_set() const { return term_.working_set; }
+  /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
+  bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
+
+  /// Returns true if a request may be doing slow work in the background, which a new leader would
+  /// have to repeat.
+  bool runs_long_operation(Now now) const;
+  /// Returns true if `matches` accepts a procedure that has started here and is not answered yet,
+  /// or one that holds locks here and is not prepared yet.
+  bool has_procedure(const std::function<bool(const ProcedureAge&)>& matches) const;
+  /// Returns true if any procedure has started and has not been answered yet.
+  bool has_started_procedures() const;
+  /// Returns the commit decisions in progress, or null until run() has restored those of earlier
+  /// leaders from the log.
+  const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }
+  /// Returns true if any request is waiting for a key lock or for another group's leader. Such
+  /// waits have their own timeouts.
+  bool awaits_transactions() const { return !concurrent_.empty() || decisions_.delays_any(); }
+  bool is_busy() const {
+    return !requests_.empty() || !participants_.empty() || !decisions_.empty();
+  }
+  bool is_idle() const {
+    return !is_busy() && !has_open_batch() && term_.working_set.empty() &&
+           !term_.working_set.merges_early();
+  }
+
+ private:
+  enum class Phase : uint8_t { kQueued, kExecuted, kSealed };
+  enum class Check : uint8_t { kNotStarted, kRunning, kPassed, kFailed };
+  struct Request {
+    ExecuteRequest message;
+    NodeId reply_to = 0;
+    MessageId transfer = 0;
+    uint64_t arrived_us = 0;
+    Phase phase = Phase::kQueued;
+    /// For a kConfirmWrite request, the progress of reconciling its key with a majority of
+    /// replicas.
+    Check check = Check::kNotStarted;
+    /// True once the request history has been searched for an earlier execution.
+    bool is_new = false;
+    /// True if the request has had to wait for a lock, the disk or another group, and so moves
+    /// from `queue_` to `concurrent_`.
+    bool is_concurrent = false;
+    /// The decoded script or transaction. `run` takes it over when execution starts.
+    std::unique_ptr<Procedure> procedure;
+    std::unique_ptr<ProcedureRun> run;
+    std::optional<ProcedureAge> age;  // It is set when `run` starts, and outlasts it.
+    /// The lock of a single-key operation that found its key locked or writes in the background.
+    std::unique_ptr<LockOwner> lock;
+    std::optional<BackgroundOperation> background;
+    std::unique_ptr<LargeWrite> large_write;  // `outcome` already holds its result.
+    /// True if the operation has met damaged data, and runs again after the repair.
+    bool awaits_repair = false;
+    uint64_t read_ms = 0;    // See Outcome::read_ms.
+    Digest read_digest = 0;  // The digest of the snapshot that a read in the background was given.
+    std::shared_ptr<const StepReply> step_reply;
+    std::unique_ptr<SiteWrites>
+        site_writes;                   // It is null for a procedure, whose attempts have their own.
+    std::vector<KeyVersion> versions;  // See ExecuteReply::versions.
+    size_t loaded_keys = 0;            // How many of the request's declared keys have been loaded.
+    /// The result to send, or null if it is unknown whether an earlier attempt was executed.
+    std::shared_ptr<const Outcome> outcome;
+
+    const Operation& operation() const { return message.operation->operation; }
+    ProcedureAttempt* attempt() const { return run != nullptr ? run->attempt() : nullptr; }
+  };
+
+  void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);
+  void run_queue(Now now);
+  void run_concurrent(Now now);
+  bool follows_queued(const Request& request) const;
+  const Value* earlier_outcome(const RequestId& id) const;
+  // The following methods return whether the request has been executed.
+  [[nodiscard]] bool try_execute(Request& request, Now now);
+  [[nodiscard]] bool answer_from_history(Request& request);
+  [[nodiscard]] bool run_operation(Request& request, Now now);
+  [[nodiscard]] bool run_read(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] bool order_plain_write(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] bool run_write(Request& request, const Operation& operation, WorkingKey& key,
+                               Stamp above, Now now);
+  [[nodiscard]] bool accept_write(Request& request, WorkingKey& key, types::StagedKey changed,
+                                  Outcome outcome, bool has_base, Now now);
+  [[nodiscard]] bool finish_background(Request& request, Now now);
+  [[nodiscard]] bool finish_large_write(Request& request);
+  [[nodiscard]] bool run_procedure(Request& request, Now now);
+  [[nodiscard]] bool run_step(Request& request, Now now);
+  bool complete(Request& request, std::optional<Outcome> outcome);
+
+  [[nodiscard]] bool load_declared_keys(Request& request, Now now);
+  bool would_overtake_waiters(const Operation& operation);
+  static Value logged_outcome(const Request& request, bool is_logged);
+  [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
+  [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
+                                                               Now now);
+  StepResult answer_inquiry(const TransactionStep& step);
+  [[nodiscard]] bool is_checked(Request& request, Now now);
+  [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
+  void open_key(Request& request, WorkingKey& key, Now now);
+  bool has_priority_keys(const Operation& operation, Now now, std::optional<Outcome>* outcome);
+  void reply(const Request& request, ExecuteReply::Status status);
+
+  TermState term_;
+  Decisions decisions_;
+  /// The transactions of other coordinators that hold or await locks in this group.
+  std::map<TransactionId, Participant> participants_;
+  bool is_restored_ = false;
+  std::map<RequestId, Request> requests_;  // All unanswered requests.
+  std::list<Request*> queue_;
+  /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
+  /// requests that wait for a lock, a background thread or another group.
+  std::list<Request*> concurrent_;
+  /// Blocked clients' retries that are waiting for release(), indexed by ticket.
+  std::map<uint64_t, RequestId> held_;
+  std::vector<RequestId> open_;
+  /// The replies of read-only batches, which have no log entry of their own. They are added to the
+  /// next entry. Otherwise a retried read could run again and see writes that came later in the
+  /// client's pipeline.
+  RequestHistory unlogged_;
+  /// The replies that were moved from `unlogged_` to log entries that may not be committed yet.
+  RequestHistory being_logged_;
+};
+
+}  // namespace kindred::atomic

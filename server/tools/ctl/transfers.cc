@@ -1,0 +1,334 @@
+// The subcommands that move keys between servers and files.
+#include <fmt/core.h>
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <csignal>
+#include <filesystem>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "plugins/api/files.h"
+#include "plugins/api/loader.h"
+#include "plugins/buffer/buffered_engine.h"
+#include "plugins/large/large_values.h"
+#include "plugins/lmdb/lmdb_engine.h"
+#include "plugins/rocksdb/rocksdb_engine.h"
+#include "server/tools/ctl/commands.h"
+#include "server/tools/ctl/node_client.h"
+#include "server/tools/terminal/terminal.h"
+
+namespace kindred::ctl {
+
+namespace {
+
+using transfer::RetryingClient;
+
+struct CloseFile {
+  void operator()(std::FILE* file) const { std::fclose(file); }
+};
+using File = std::unique_ptr<std::FILE, CloseFile>;
+
+Failure file_failure(std::string_view action, const std::string& path) {
+  return {ExitCode::kFailed, plugins::file_status(action, path, errno).message};
+}
+
+/// Prints the totals of a transfer, and its failure if it has one.
+ExitCode finish_transfer(Output& out, const transfer::Progress& progress, const Result<>& outcome) {
+  const transfer::Progress::Totals& totals = progress.totals();
+  Json result = {{"keys", totals.keys},
+                 {"bytes", totals.bytes},
+                 {"kept", totals.kept},
+                 {"failed", totals.failed},
+                 {"failures", Json::array()}};
+  for (const auto& [key, reason] : totals.first_failures) {
+    result["failures"].push_back({{"key", key}, {"reason", reason}});
+  }
+  return outcome ? out.finish(result) : out.fail({ExitCode::kFailed, outcome.error()}, result);
+}
+
+plugins::Status register_engines(const std::string& plugin, plugins::Registry* engines,
+                                 plugins::ResolverRegistry* resolvers) {
+  plugins::Status status = engines->register_engine(
+      "rocksdb", plugins::large::with_large_values(
+                     plugins::buffer::with_buffer(plugins::rocks::rocksdb_engine_factory())));
+  if (status.ok()) {
+    status = engines->register_engine("lmdb", plugins::lmdb::lmdb_engine_factory());
+  }
+  return status.ok() && !plugin.empty() ? plugins::register_plugin(plugin, engines, resolvers)
+                                        : status;
+}
+
+std::atomic<bool> is_finish_requested = false;
+std::atomic<bool> is_comparison_requested = false;
+
+void note_follow_request(int number) {
+  (number == SIGUSR1 ? is_finish_requested : is_comparison_requested) = true;
+}
+
+/// An import may be killed at any time, so there is nothing to save.
+void interrupt_follow(int /*number*/) {
+  constexpr std::string_view kMessage =
+      "\nThe import is unfinished, and the imported keys do not expire until it ends.\n"
+      "Run the same command to resume it. Add --finish to complete it, or --detach\n"
+      "to end it without the source.\n";
+  [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, kMessage.data(), kMessage.size());
+  ::_exit(static_cast<int>(ExitCode::kFailed));
+}
+
+bool is_in_foreground() {
+  return ::tcgetpgrp(STDIN_FILENO) == ::getpgrp();
+}
+
+/// Returns a line that the user has typed, or an empty string, without waiting.
+std::string typed_line() {
+  pollfd input{STDIN_FILENO, POLLIN, 0};
+  std::array<char, 256> line{};
+  const ssize_t size = is_in_foreground() && ::poll(&input, 1, 0) > 0
+                           ? ::read(STDIN_FILENO, line.data(), line.size())
+                           : 0;
+  return {line.data(), static_cast<size_t>(std::max<ssize_t>(size, 0))};
+}
+
+std::string follow_progress_text(const transfer::FollowProgress& progress) {
+  const std::string_view phase = progress.phase;
+  const std::string lag =
+      progress.is_connected
+          ? fmt::format("lag {} ({:.1f} s)", terminal::format_bytes(progress.lag_bytes),
+                        static_cast<double>(progress.lag_ms) / 1000)
+          : "source disconnected";
+  if (phase == "connecting") {
+    return "waiting for the source";
+  }
+  if (phase == "receiving") {
+    return "receiving the snapshot: " + terminal::format_bytes(progress.snapshot_bytes);
+  }
+  if (phase == "clearing") {
+    return "preparing the target";
+  }
+  if (phase == "following") {
+    return fmt::format("following: {}, offset {}", lag, progress.offset);
+  }
+  if (phase == "draining") {
+    return "waiting for writes to stop: " + lag;
+  }
+  if (phase == "releasing") {
+    return fmt::format("restoring expiry times: {} keys", progress.keys);
+  }
+  return fmt::format("{}: {} keys, {}", phase, progress.keys, lag);
+}
+
+/// Reports on stderr, as text or as one JSON object per line.
+class FollowTerminal final : public transfer::FollowOperator {
+ public:
+  explicit FollowTerminal(bool is_json) : is_json_(is_json) {}
+
+  Request take_request() override {
+    const std::string line = typed_line();
+    if (is_comparison_requested.exchange(false) || line == "compare\n") {
+      return Request::kCompare;
+    }
+    if (is_finish_requested.exchange(false) || line == "finish\n") {
+      return Request::kFinish;
+    }
+    if (!std::exchange(has_caught_up_, true) || !line.empty()) {
+      notice(fmt::format(
+          "Caught up. TTLs in Kindred are extended until the import finishes. To switch, stop the "
+          "writers and {}.",
+          is_in_foreground()
+              ? "type `finish`. To compare both sides first, type `compare`"
+              : fmt::format(
+                    "run `kill -USR1 {0}`. To compare both sides first, run `kill -USR2 {0}`",
+                    ::getpid())));
+    }
+    return Request::kNone;
+  }
+
+  void show(const transfer::FollowProgress& progress) override {
+    const bool is_new_phase = std::exchange(progress_, progress).phase != progress.phase;
+    const auto now = std::chrono::steady_clock::now();
+    if (!is_json_) {
+      bar_.show(progress.loaded_bytes, progress.phase == "loading" ? progress.snapshot_bytes : 0,
+                follow_progress_text(progress));
+    } else if (is_new_phase || now >= next_line_) {
+      next_line_ = now + std::chrono::seconds(1);
+      print_line({{"phase", progress.phase},
+                  {"connected", progress.is_connected},
+                  {"keys", progress.keys},
+                  {"commands", progress.commands},
+                  {"offset", progress.offset},
+                  {"lag_bytes", progress.lag_bytes},
+                  {"lag_ms", progress.lag_ms}});
+    }
+  }
+
+  void show(const transfer::ComparisonResult& result) override {
+    comparison_ = {{"keys", result.keys}, {"differences", Json::array()}};
+    for (const auto& [database, key, reason] : result.differences) {
+      comparison_["differences"].push_back(
+          {{"database", database}, {"key", key}, {"reason", reason}});
+      notice(fmt::format("'{}' in database {}: {}.", key.substr(0, 200), database, reason));
+    }
+    const size_t count = result.differences.size();
+    notice(count == 0 ? fmt::format("Compared {} keys: both sides are equal.", result.keys)
+                      : fmt::format(
+                            "Compared {} keys: {}{} differ.", result.keys,
+                            count >= transfer::ComparisonResult::kDifferencesMax ? "at least " : "",
+                            count));
+    if (is_json_) {
+      print_line({{"compared", result.keys}, {"differences", count}});
+    }
+  }
+
+  void notice(const std::string& text) {
+    bar_.erase();
+    if (is_json_) {
+      print_line({{"notice", text}});
+    } else {
+      print_notice(text);
+    }
+  }
+
+  Json finish() {
+    bar_.erase();
+    return {{"offset", progress_.offset},
+            {"commands", progress_.commands},
+            {"comparison", comparison_}};
+  }
+
+ private:
+  static void print_line(const Json& object) {
+    std::fprintf(stderr, "%s\n",
+                 object.dump(-1, ' ', true, Json::error_handler_t::replace).c_str());
+  }
+
+  const bool is_json_;
+  bool has_caught_up_ = false;
+  terminal::ProgressBar bar_;
+  std::chrono::steady_clock::time_point next_line_;
+  transfer::FollowProgress progress_;
+  Json comparison_;
+};
+
+}  // namespace
+
+Ending run_import(const client::Endpoint& target, Output& out, const std::string& path,
+                  const transfer::ImportOptions& options) {
+  if (path.empty() && ::isatty(STDIN_FILENO) == 1) {
+    return out.fail({ExitCode::kUsage, "name the file to import, or pipe it in"});
+  }
+  const File opened(path.empty() ? nullptr : std::fopen(path.c_str(), "rb"));
+  std::FILE* file = path.empty() ? stdin : opened.get();
+  if (file == nullptr) {
+    return out.fail(file_failure("read", path));
+  }
+  const int first = std::ungetc(std::fgetc(file), file);
+  const bool is_rdb = first == 'R' || first == 'V';  // It starts with "REDIS" or "VALKEY".
+  if (!is_rdb && first != '*' && first != EOF) {
+    return out.fail({ExitCode::kFailed, "the input is neither an RDB file nor an export",
+                     "If it is compressed, unpack it first."});
+  }
+  if (!is_rdb && (options.keys.is_partial() || !options.prefix.empty())) {
+    return out.fail({ExitCode::kUsage, "an export cannot be filtered or renamed on import",
+                     "Pass --match, --database and --to-database to export instead."});
+  }
+  transfer::Progress progress;
+  RetryingClient server(target, RetryingClient::Role::kTarget, progress.status());
+  KINDRED_TRY(check_connection(server.connection()));
+  std::error_code ignored;
+  const bool can_rewind = std::filesystem::is_regular_file(path, ignored);
+  const bool is_done =
+      is_rdb ? transfer::import_rdb(file, can_rewind ? path : "", options, server, progress)
+             : transfer::import_keys(file, server, progress);
+  return finish_transfer(out, progress,
+                         is_done ? Result<>() : make_error("the import is incomplete"));
+}
+
+Ending run_export(const client::Endpoint& source, Output& out, const std::string& path,
+                  const transfer::Selection& keys) {
+  if (path.empty() && (out.is_json() || ::isatty(STDOUT_FILENO) == 1)) {
+    return out.fail({ExitCode::kUsage, "name the file to write, because an export is binary"});
+  }
+  transfer::Progress progress;
+  RetryingClient server(source, RetryingClient::Role::kSource, progress.status());
+  KINDRED_TRY(check_connection(server.connection()));
+  struct stat existing {};
+  const bool is_direct =
+      path.empty() || (::lstat(path.c_str(), &existing) == 0 && !S_ISREG(existing.st_mode));
+  const std::string written = is_direct ? path : path + ".part";
+  const File opened(path.empty() ? nullptr : std::fopen(written.c_str(), "wb"));
+  std::FILE* file = path.empty() ? stdout : opened.get();
+  if (file == nullptr) {
+    return out.fail(file_failure("write", written));
+  }
+  if (!transfer::export_keys(server, keys, file, progress)) {
+    return finish_transfer(
+        out, progress,
+        make_error(is_direct ? "the export is incomplete"
+                             : "the export is incomplete, and was left in " + written));
+  }
+  if (!is_direct &&
+      (::fsync(::fileno(file)) != 0 || std::rename(written.c_str(), path.c_str()) != 0)) {
+    return out.fail(file_failure("write", path));
+  }
+  return finish_transfer(out, progress, {});
+}
+
+Ending run_copy(const client::Endpoint& source, const client::Endpoint& target, Output& out,
+                const transfer::Selection& keys) {
+  transfer::Progress progress;
+  RetryingClient from(source, RetryingClient::Role::kSource, progress.status());
+  RetryingClient to(target, RetryingClient::Role::kTarget, progress.status());
+  constexpr char kAdvice[] =
+      "`kindred-ctl copy --help` explains how to name both servers and their passwords.";
+  KINDRED_TRY(check_connection(from.connection(), kAdvice));
+  KINDRED_TRY(check_connection(to.connection(), kAdvice));
+  const bool is_done = transfer::copy_keys(from, keys, to, progress);
+  return finish_transfer(out, progress,
+                         is_done ? Result<>() : make_error("the copy is incomplete"));
+}
+
+Ending run_restore(const client::Endpoint& target, Output& out,
+                   const transfer::RestoreOptions& options, const std::string& plugin) {
+  KINDRED_TRY(check_connection(client::Connection(target)));
+  plugins::Registry engines;
+  plugins::ResolverRegistry resolvers;
+  if (const plugins::Status status = register_engines(plugin, &engines, &resolvers); !status.ok()) {
+    return out.fail({ExitCode::kFailed, status.text()});
+  }
+  transfer::Progress progress;
+  const Result<> restored = transfer::restore_backup(options, engines, target, progress);
+  return finish_transfer(out, progress, restored);
+}
+
+Ending run_follow(const transfer::FollowOptions& options, Output& out) {
+  std::signal(SIGUSR1, note_follow_request);
+  std::signal(SIGUSR2, note_follow_request);
+  // The import waits for a server that fails later, but a wrong address or password is reported.
+  KINDRED_TRY(check_connection(client::Connection(options.target)));
+  if (!options.detaches) {
+    KINDRED_TRY(check_connection(
+        client::Connection(options.source),
+        "`kindred-ctl import --help` explains how to name the source and its password."));
+  }
+  std::signal(SIGINT, interrupt_follow);
+  std::signal(SIGTERM, interrupt_follow);
+  FollowTerminal user(out.is_json());
+  transfer::TransferStatus status([&](const std::string& text) { user.notice(text); });
+  transfer::run_live_import(options, user, status);
+  const Json result = user.finish();
+  if (!status.ok()) {
+    return out.fail({ExitCode::kFailed, status.result().error(), status.advice()}, result);
+  }
+  out.paragraph(options.detaches
+                    ? "The import has ended. The target keeps the data that it had received."
+                    : "The import is complete. Point the applications at Kindred.");
+  return out.finish(result);
+}
+
+}  // namespace kindred::ctl

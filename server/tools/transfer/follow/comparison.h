@@ -1,0 +1,36 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/tools/transfer/follow/import_target.h"
+
+namespace kindred::transfer {
+
+struct Difference {
+  uint64_t database = 0;
+  std::string key;  // The name of a key or function library.
+  std::string reason;
+};
+
+struct ComparisonResult {
+  /// The comparison ends early when it has found this many differences.
+  static constexpr size_t kDifferencesMax = 100;
+
+  uint64_t keys = 0;  // The number of the source's keys that were compared.
+  std::vector<Difference> differences;
+};
+
+/// Applies the stream up to exactly the given position. Returns false if that is impossible.
+using CatchUp = std::function<bool(const StreamPosition&)>;
+
+/// Compares all data of the source, which may be receiving writes, with the target. `on_progress`
+/// gets the number of keys so far. Returns nullopt if `catch_up` or the import fails.
+std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTarget& target,
+                                                const CatchUp& catch_up,
+                                                const std::function<void(uint64_t)>& on_progress);
+
+}  // namespace kindred::transfer

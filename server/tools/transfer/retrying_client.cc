@@ -1,0 +1,247 @@
+#include "server/tools/transfer/retrying_client.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <sstream>
+#include <thread>
+
+#include "replication/base/text.h"
+#include "replication/ports/scan.h"
+
+namespace kindred::transfer {
+
+namespace {
+
+const resp::Reply kNullReply;
+
+uint64_t scan_generation(const std::string& cursor) {
+  return parse_number(cursor).value_or(0) >> ScanRequest::kCursorBits;
+}
+
+}  // namespace
+
+Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms) {
+  Command command = {"RESTORE", std::move(key), std::to_string(expire_at_ms), std::move(payload),
+                     "REPLACE"};
+  if (expire_at_ms != 0) {
+    command.emplace_back("ABSTTL");
+  }
+  return command;
+}
+
+bool is_transient_error(std::string_view error) {
+  constexpr std::string_view kErrors[] = {"TRYAGAIN ",   "NOREPLICAS ",   "NOQUORUM ",
+                                          "LOADING ",    "BUSY ",         "CLUSTERDOWN ",
+                                          "MASTERDOWN ", "NOMASTERLINK ", "NOMAJORITY "};
+  return std::ranges::any_of(kErrors,
+                             [error](std::string_view known) { return error.starts_with(known); });
+}
+
+const resp::Reply& element_of(const resp::Reply& array, size_t index) {
+  return index < array.elements.size() ? array.elements[index] : kNullReply;
+}
+
+const resp::Reply& field_of(const resp::Reply& map, std::string_view name) {
+  const resp::Reply* field = map.find(name);
+  return field != nullptr ? *field : kNullReply;
+}
+
+std::string info_field(std::string_view info, const std::string& name) {
+  const std::string label = "\n" + name + ":";
+  const size_t at = info.find(label);
+  info.remove_prefix(at == std::string_view::npos ? info.size() : at + label.size());
+  return std::string(info.substr(0, info.find('\r')));
+}
+
+std::set<uint64_t> databases_in(const resp::Reply& info) {
+  std::set<uint64_t> databases;
+  std::istringstream lines(info.text);
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("db") && line.find(":keys=") != std::string::npos) {
+      databases.insert(std::strtoull(line.c_str() + 2, nullptr, 10));
+    }
+  }
+  return databases;
+}
+
+uint64_t time_ms(const resp::Reply& time) {
+  return parse_number(element_of(time, 0).text).value_or(0) * 1000 +
+         parse_number(element_of(time, 1).text).value_or(0) / 1000;
+}
+
+std::string RetryingClient::name() const {
+  return role_ == Role::kLive     ? endpoint_.address()
+         : role_ == Role::kSource ? "the source"
+                                  : "the target";
+}
+
+client::Connection& RetryingClient::connection() {
+  return connection_ ? *connection_ : connection_.emplace(endpoint_);
+}
+
+client::Reply RetryingClient::read() {
+  client::Reply reply = connection().read();
+  if (reply != nullptr) {
+    return reply;
+  }
+  if (role_ != Role::kLive) {
+    status_.fail((role_ == Role::kSource ? "could not read from " : "could not send to ") + name() +
+                 ": " + connection_->error());
+  } else if (connection_->is_denied()) {
+    status_.fail(connection_->error());
+  } else {
+    back_off(connection_->error());
+  }
+  return nullptr;
+}
+
+bool RetryingClient::may_retry() {
+  const auto now = std::chrono::steady_clock::now();
+  failing_since_ = failing_since_.value_or(now);
+  return role_ == Role::kLive ||
+         (role_ == Role::kTarget && now < *failing_since_ + std::chrono::minutes(1));
+}
+
+std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
+  if (!status_.ok()) {
+    return std::nullopt;
+  }
+  for (const Command& command : commands) {
+    connection().append({command.begin(), command.end()});
+  }
+  Replies replies;
+  while (replies.size() < commands.size()) {
+    const client::Reply reply = read();
+    if (reply == nullptr) {
+      return std::nullopt;
+    }
+    if (reply->is_error() && is_transient_error(reply->text) && may_retry()) {
+      back_off(endpoint_.address() + ": " + reply->text);
+      return std::nullopt;
+    }
+    replies.push_back(std::move(*reply));
+  }
+  return replies;
+}
+
+Result<> RetryingClient::select(const std::string& database) {
+  while (status_.ok() && database_ != database) {
+    if (const std::optional<Replies> replies = exchange({Command{"SELECT", database}})) {
+      if (replies->front().is_error()) {
+        return make_error(replies->front().text);
+      }
+      database_ = database;
+    }
+  }
+  return {};
+}
+
+std::optional<Replies> RetryingClient::attempt(uint64_t database, const Commands& commands) {
+  // SELECT is not pipelined, because the commands would run in another database if it failed.
+  const std::string number = std::to_string(database);
+  if (const Result<> selected = select(number); !selected) {
+    status_.fail(name() + " refused SELECT " + number + ": " + selected.error(),
+                 "Check the server's `databases` setting and the user's permissions.");
+  }
+  if (std::ranges::any_of(commands, [](const Command& words) { return words[0] == "SELECT"; })) {
+    database_.clear();
+  }
+  std::optional<Replies> replies = exchange(commands);
+  if (replies) {
+    failing_since_.reset();
+  }
+  return replies;
+}
+
+void RetryingClient::back_off(const std::string& cause) {
+  connection_.reset();
+  database_ = "0";
+  if (const auto now = std::chrono::steady_clock::now(); now >= next_notice_) {
+    next_notice_ = now + std::chrono::seconds(5);
+    status_.notice("Retrying: " + cause);
+  }
+  std::this_thread::sleep_for(std::chrono::milliseconds(250));
+}
+
+Replies RetryingClient::repeat(uint64_t database, const Commands& commands) {
+  while (status_.ok() && !commands.empty()) {
+    if (std::optional<Replies> replies = attempt(database, commands)) {
+      return std::move(*replies);
+    }
+  }
+  return Replies(commands.size());
+}
+
+resp::Reply RetryingClient::ask(const Command& command, uint64_t database) {
+  return std::move(repeat(database, {command}).front());
+}
+
+Replies RetryingClient::require(uint64_t database, const Commands& commands) {
+  Replies replies = repeat(database, commands);
+  for (size_t i = 0; i < replies.size(); ++i) {
+    if (replies[i].is_error()) {
+      fail(commands[i], replies[i]);
+    }
+  }
+  return replies;
+}
+
+resp::Reply RetryingClient::call(const Command& command, uint64_t database) {
+  return std::move(require(database, {command}).front());
+}
+
+void RetryingClient::fail(const Command& command, const resp::Reply& reply) {
+  status_.fail(name() + " refused " + command.front() + ": " + reply.text);
+}
+
+void RetryingClient::scan(uint64_t database, const KeyVisitor& visit, const std::string& pattern,
+                          bool refuses_repeats) {
+  // Only Kindred's cursors hold a generation (see kScanGenerations), and those of 0.10 do not.
+  // Other servers may use those bits for anything.
+  const std::string version =
+      refuses_repeats ? info_field(ask({"INFO", "server"}, database).text, "kindred_version") : "";
+  const bool checks_generations = !version.empty() && !version.starts_with("0.10.");
+  std::string cursor = "0";
+  do {
+    const Command command = {"SCAN", cursor, "MATCH", pattern, "COUNT", "1000"};
+    const resp::Reply page = ask(command, database);
+    if (page.elements.size() != 2 || page.elements[1].type != resp::ReplyType::kArray) {
+      return fail(command, page);
+    }
+    const std::string before = std::exchange(cursor, page.elements[0].text);
+    if (checks_generations && before != "0" && cursor != "0" &&
+        scan_generation(before) != scan_generation(cursor)) {
+      return status_.fail("SCAN: the source has migrated keys, and would repeat some; start again");
+    }
+    std::vector<std::string> keys;
+    for (const resp::Reply& key : page.elements[1].elements) {
+      keys.push_back(key.text);
+    }
+    if (!visit(std::move(keys))) {
+      return;
+    }
+  } while (cursor != "0" && status_.ok());
+}
+
+uint64_t RetryingClient::max_bulk_length() {
+  constexpr uint64_t kRedisDefault = 512ULL << 20;
+  const resp::Reply setting = ask({"CONFIG", "GET", "proto-max-bulk-len"});
+  const uint64_t limit = parse_number(element_of(setting, 1).text).value_or(0);
+  return limit != 0 ? limit : kRedisDefault;
+}
+
+ServerClock::ServerClock(RetryingClient& server, uint64_t database) {
+  const resp::Reply time = server.ask({"TIME"}, database);
+  read_ms_ = time_ms(time);
+  read_at_ = std::chrono::steady_clock::now();
+  if (read_ms_ == 0) {
+    server.status().fail("the server must answer TIME, which tells when keys expire: " + time.text);
+  }
+}
+
+uint64_t ServerClock::now_ms() const {
+  const auto elapsed = std::chrono::steady_clock::now() - read_at_;
+  return read_ms_ + static_cast<uint64_t>(elapsed / std::chrono::milliseconds(1));
+}
+
+}  // namespace kindred::transfer
