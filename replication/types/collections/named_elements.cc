@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -224,9 +225,18 @@ bool replace_seen_versions(Key& key, Element element, bool puts, ElementEditor& 
 void NamedElements::find(Names names, FunctionRef<void(std::optional<std::string_view>)> visit) {
   const Elements elements = key_.read(type_);
   boost::container::small_vector<std::optional<std::string_view>, 4> values;
+  // Every result keeps its page in memory. A repeated name is looked up only once, because the page
+  // may have left the cache, and would then be held many times.
+  const bool remembers = elements.paged() != nullptr && names.size() > 1;
+  std::map<std::string_view, std::optional<Element>> known;
   ReplySize size;
   for (const std::string_view name : names) {
-    const std::optional<Element> found = elements.find(name);
+    const auto earlier = known.find(name);
+    const std::optional<Element> found =
+        earlier != known.end() ? earlier->second : elements.find(name);
+    if (remembers) {
+      known.try_emplace(name, found);
+    }
     values.push_back(found ? std::optional(found->value) : std::nullopt);
     size.add(found ? found->value.size() : 0);
   }
@@ -325,7 +335,11 @@ void replace_versions(Key& key, std::string_view name, std::optional<std::string
 
 bool has_room_for(Key& key, std::span<const Element> added, const Elements& elements,
                   const MutationLimits& limits) {
-  uint64_t bytes = elements.stored_bytes();
+  const Collection* paged = elements.paged();
+  // The fields of a large hash may remain for a while after all of them have expired.
+  const bool has_expired =
+      paged != nullptr && paged->has_field_ttls() && !paged->shown(key.now_ms());
+  uint64_t bytes = has_expired ? 0 : elements.stored_bytes();
   for (const Element& element : added) {
     bytes += element.name.size() + element.value.size();
   }
@@ -334,7 +348,6 @@ bool has_room_for(Key& key, std::span<const Element> added, const Elements& elem
     return false;
   }
   const size_t size_max = elements.type().traits().elements_max;
-  const Collection* paged = elements.paged();
   if ((paged != nullptr ? paged->count() : elements.stored_versions()) + added.size() <= size_max) {
     return true;
   }

@@ -87,7 +87,7 @@ bool meets_set_conditions(uint64_t conditions, std::span<const Element> fields,
     return true;
   }
   const auto missing = static_cast<size_t>(std::ranges::count_if(
-      fields, [&stored](const Element& field) { return !stored.find(field.name); }));
+      fields, [&stored](const Element& field) { return !live_field(stored, field.name); }));
   const uint64_t met = (has_key ? field_flag::kIfKeyPresent : field_flag::kIfKeyAbsent) |
                        (missing == 0 ? field_flag::kIfAllExist : 0) |
                        (missing == fields.size() ? field_flag::kIfNoneExists : 0);

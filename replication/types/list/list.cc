@@ -203,9 +203,15 @@ std::vector<const Sibling*> list_order(const State& state, uint64_t now_ms) {
 /// network partition can leave a list above the limits.
 bool list_has_room(Key& key, Names written, size_t added, const Elements& list,
                    const MutationLimits& limits) {
-  uint64_t bytes = list.stored_bytes();
+  uint64_t bytes = 0;
   for (const std::string_view element : written) {
     bytes += element.size();
+  }
+  if (list.paged() != nullptr || bytes + list.stored_bytes() <= limits.value_bytes_max) {
+    bytes += list.stored_bytes();
+  } else {
+    // A write without a quorum keeps the expired elements, which must not count.
+    list.visit([&bytes](const Element& element) { bytes += element.stored->value.size(); });
   }
   const OutcomeCode code = bytes > limits.value_bytes_max ? OutcomeCode::kTooLong
                            : added > 0 && list.size() + added > kElementsMax

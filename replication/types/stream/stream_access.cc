@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "replication/types/integers.h"
 
@@ -151,8 +153,17 @@ class EntryRemoval {
   bool is_acknowledged(const StreamId& id,
                        std::optional<std::string_view> acknowledging = std::nullopt) const {
     return id <= read_by_all_ && std::ranges::all_of(groups_, [&](std::string_view group) {
-             return group == acknowledging || !index_.find_pending(group, id);
+             return group == acknowledging || !is_pending(group, id);
            });
+  }
+
+  /// Unlike StreamIndex::find_pending(), this does not keep the entry's page in memory.
+  bool is_pending(std::string_view group, const StreamId& id) const {
+    bool exists = false;
+    editor_.visit_versions(pending_name(group, id), [&exists](const Sibling&, bool is_alive) {
+      exists = exists || is_alive;
+    });
+    return exists;
   }
 
   /// With the DELREF option, removes an id from the pending entries of all groups.
@@ -414,12 +425,18 @@ void ConsumerGroup::claim(const StreamClaim& claim, std::span<const StreamId> id
     }
     // The entries claimed so far, which are tracked because the request may repeat an id.
     std::map<StreamId, PendingEntry> claimed;
+    // Each id is looked up only once, because every result keeps its page in memory.
+    std::map<StreamId, std::pair<std::optional<PendingEntry>, std::optional<StreamEntry>>> known;
     uint64_t reply_bytes = 0;
     for (const StreamId& id : ids) {
+      const auto [found, is_first] = known.try_emplace(id);
+      if (is_first) {
+        found->second = {index.find_pending(name_, id), index.find_entry(id)};
+      }
       const auto again = claimed.find(id);
       const std::optional<PendingEntry> existing =
-          again != claimed.end() ? again->second : index.find_pending(name_, id);
-      const std::optional<StreamEntry> entry = index.find_entry(id);
+          again != claimed.end() ? again->second : found->second.first;
+      const std::optional<StreamEntry>& entry = found->second.second;
       if (!entry && existing) {
         editor.erase(pending_name(name_, id));
         has_changed = true;
@@ -563,6 +580,8 @@ StreamView StreamView::of_consumers(Key& key, std::string_view group) {
   return {key, [&](StreamView& view) {
             view.add_group(group);
             view.add(view.index_.consumers(group));
+            // These reveal the consumers that have lost their records in a merge.
+            view.add_owned_by_each(group, 1);
           }};
 }
 

@@ -119,6 +119,16 @@ TEST(List, AnElementIsInsertedBesideItsPivot) {
   EXPECT_EQ(a.in_order(), "0 a a+ b c d");
 }
 
+TEST(List, ExpiredElementsDoNotCountTowardsTheByteLimit) {
+  KeyReplica a(1);
+  a.limits.value_bytes_max = 100;
+  const Words push = {"RPUSH", "k", std::string(60, 'x')};
+  EXPECT_EQ(a.call(push), "1");
+  EXPECT_EQ(a.call(push), failure_text(OutcomeCode::kTooLong));
+  a.simple(Modification::kExpire, kNowMs + 100);
+  EXPECT_EQ(a.call(push, kNowMs + 1000, ReadCoverage::kPart), "1");
+}
+
 /// Repeated inserts at one point lengthen the position keys until the list is renumbered.
 TEST(List, APositionFitsBetweenAnyTwo) {
   for (const char* side : {kBefore, kAfter}) {

@@ -150,6 +150,18 @@ TEST(StreamGroup, HandsAnEntryToOneConsumer) {
   EXPECT_EQ(a.call({"XACK", "k", "group", "1-1"}), "0");
 }
 
+TEST(StreamGroup, AConsumerWithPendingEntriesIsListedWithoutItsRecord) {
+  StreamReplica a(1);
+  a.create_group();
+  a.add("1-1");
+  a.read_group("x");
+  erase_siblings(a.state, [](const Sibling& sibling) {
+    return element_of(sibling).name == consumer_name("group", "x");
+  });
+  const std::string consumers = a.call({"XINFO", "CONSUMERS", "k", "group"});
+  EXPECT_TRUE(consumers.starts_with("name x pending 1 ")) << consumers;
+}
+
 TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {
   StreamReplica a(1);
   a.create_group();
