@@ -111,7 +111,7 @@ class BankClient final : public WorkloadClient {
   }
 
   static std::string entries_read(const Outcome& read) {
-    if (!read.is_abridged) {
+    if (!read.is_answered) {
       return bank_entries(read.state);
     }
     const std::vector<std::string> elements = items_of(read);
