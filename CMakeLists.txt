@@ -19,6 +19,15 @@ if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
 
+# Compiling a library takes up to 2 GB, so the machine's memory limits the number of parallel compilers.
+cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+math(EXPR compilers_max "(${memory_mib} + 1024) / 2048")
+if(compilers_max EQUAL 0)
+  set(compilers_max 1)
+endif()
+set_property(GLOBAL PROPERTY JOB_POOLS compilers=${compilers_max})
+set(CMAKE_JOB_POOL_COMPILE compilers)
+
 # Source paths are relative to the root, so that all checkouts on a machine share one compiler cache.
 include_directories(${PROJECT_SOURCE_DIR})
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
