@@ -62,7 +62,7 @@ struct Plan {
   friend bool operator==(const Plan&, const Plan&) = default;
 };
 
-/// The body of a request on the topic kBackupStep. The answer is a StepResult.
+/// Asks a node to run one step of a backup (survey topic kBackupStep). It answers a StepResult.
 struct Request {
   Step step = Step::kPrepare;
   Plan plan = {};

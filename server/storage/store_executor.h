@@ -48,7 +48,7 @@ class StoreExecutor {
   void write_large(Job prepare, Step step);
   /// Runs a job that nobody waits for.
   void clean_up(Step step);
-  /// Queues a job that does not use the engine for the next flush(), and runs it in the background.
+  /// Runs a job on a background thread after the next flush(). The job must not use the engine.
   void compute(Job job) { readers_.add(std::move(job)); }
   void flush() { readers_.flush(); }
 

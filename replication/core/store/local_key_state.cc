@@ -181,7 +181,7 @@ PreparedWrite::PreparedWrite(LocalKeyState after, const Context& context) {
     stats = key_stats(packed);
     return;
   }
-  // Saving a copy would copy every changed page again, so take the collection if nothing shares it.
+  // Move the collection if it has no other owner. Saving a copy would duplicate its changed pages.
   types::Collection collection =
       after.large == nullptr         ? types::Collection(after.state, context.limits.pages)
       : after.large.use_count() == 1 ? std::move(const_cast<types::Collection&>(*after.large))

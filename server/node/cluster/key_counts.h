@@ -11,7 +11,7 @@
 
 namespace kindred::node {
 
-/// The body of a request on the topic kKeyCount.
+/// Asks a node how many keys it has in some partitions of a database (survey topic kKeyCount).
 struct KeyCountRequest {
   DatabaseId database = 0;
   std::vector<uint16_t> partitions;

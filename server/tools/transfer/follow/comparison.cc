@@ -200,7 +200,8 @@ std::vector<KeyRead> reads_after(const KeyRead& read, const resp::Reply& reply,
   return reads;
 }
 
-/// Returns whether two replies describe the same data. The target's expiry times must be held.
+/// Returns whether two replies describe the same data. The target's expiry times must still be
+/// postponed by hold_expiry_times().
 /// Encodings are ignored, and so is what Redis does not replicate exactly, such as idle times.
 bool replies_agree(const KeyRead& read, const resp::Reply& source, const resp::Reply& target) {
   const std::string& name = read.command[0];
