@@ -232,6 +232,26 @@ TEST_F(HandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
   EXPECT_EQ(counts().delivered, 1U);
 }
 
+TEST_F(HandoffTest, HintForTheLocalReplicaIsKeptUntilThatWriteIsDurable) {
+  keep("k", state("v"), /*target=*/7);
+  node_.reown({1, 3, 4}, kEpoch + 1);
+  node_.pass_ms(50);
+  std::erase_if(node_.ports.range_reads,
+                [](const RangeRead& read) { return read.range.hint_for != 7; });
+  node_.ports.store_status = StoreStatus::kPending;
+  give_page({"k"});
+  const Stored local = node_.ports.stores.back();
+  ASSERT_EQ(local.key.hint_for, 0U);
+  node_.ports.store_status = StoreStatus::kDone;
+  const auto sent = delivered();
+  ASSERT_EQ(sent.size(), 2U);
+  node_.ack(sent[0]);
+  node_.ack(sent[1]);
+  EXPECT_EQ(pending(), 1U);
+  node_.shard().stored(local.token, true, node_.now);
+  EXPECT_EQ(pending(), 0U);
+}
+
 TEST_F(HandoffTest, AnOldHintGoesOnceAQuorumOfTheOthersHoldsIt) {
   keep("old", state("v", 90'000));
   keep("young", state("w"));
