@@ -443,7 +443,8 @@ ElementRange Elements::index(Index which) const {
 }
 
 Element Elements::keep(const Sibling& element) const {
-  return type_.decode(paged_ != nullptr ? kept_.emplace_front(element) : element);
+  return type_.decode(paged_ != nullptr ? kept_.try_emplace(element.dot, element).first->second
+                                        : element);
 }
 
 void Elements::visit(ElementVisitor visitor) const {

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <forward_list>
 #include <map>
 #include <optional>
 #include <span>
@@ -150,7 +149,8 @@ class Elements {
 
   // For a paged collection: what has been read from its pages.
   mutable std::optional<State> loaded_;
-  mutable std::forward_list<Sibling> kept_;
+  /// An element is kept once, because a repeated lookup may have loaded another copy of its page.
+  mutable std::map<Dot, Sibling> kept_;
 
   // For a packed collection: its indexes, each of which is built at its first use.
   mutable std::optional<ExpiryTimes> expiry_;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
-#include <map>
 #include <set>
 #include <utility>
 
@@ -225,18 +224,9 @@ bool replace_seen_versions(Key& key, Element element, bool puts, ElementEditor& 
 void NamedElements::find(Names names, FunctionRef<void(std::optional<std::string_view>)> visit) {
   const Elements elements = key_.read(type_);
   boost::container::small_vector<std::optional<std::string_view>, 4> values;
-  // Every result keeps its page in memory. A repeated name is looked up only once, because the page
-  // may have left the cache, and would then be held many times.
-  const bool remembers = elements.paged() != nullptr && names.size() > 1;
-  std::map<std::string_view, std::optional<Element>> known;
   ReplySize size;
   for (const std::string_view name : names) {
-    const auto earlier = known.find(name);
-    const std::optional<Element> found =
-        earlier != known.end() ? earlier->second : elements.find(name);
-    if (remembers) {
-      known.try_emplace(name, found);
-    }
+    const std::optional<Element> found = elements.find(name);
     values.push_back(found ? std::optional(found->value) : std::nullopt);
     size.add(found ? found->value.size() : 0);
   }

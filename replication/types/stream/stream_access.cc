@@ -4,7 +4,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "replication/types/integers.h"
 
@@ -157,7 +156,8 @@ class EntryRemoval {
            });
   }
 
-  /// Unlike StreamIndex::find_pending(), this does not keep the entry's page in memory.
+  /// Unlike StreamIndex::find_pending(), this does not keep the entry's page in memory. A trim may
+  /// ask about all pending entries of the stream.
   bool is_pending(std::string_view group, const StreamId& id) const {
     bool exists = false;
     editor_.visit_versions(pending_name(group, id), [&exists](const Sibling&, bool is_alive) {
@@ -425,18 +425,12 @@ void ConsumerGroup::claim(const StreamClaim& claim, std::span<const StreamId> id
     }
     // The entries claimed so far, which are tracked because the request may repeat an id.
     std::map<StreamId, PendingEntry> claimed;
-    // Each id is looked up only once, because every result keeps its page in memory.
-    std::map<StreamId, std::pair<std::optional<PendingEntry>, std::optional<StreamEntry>>> known;
     uint64_t reply_bytes = 0;
     for (const StreamId& id : ids) {
-      const auto [found, is_first] = known.try_emplace(id);
-      if (is_first) {
-        found->second = {index.find_pending(name_, id), index.find_entry(id)};
-      }
       const auto again = claimed.find(id);
       const std::optional<PendingEntry> existing =
-          again != claimed.end() ? again->second : found->second.first;
-      const std::optional<StreamEntry>& entry = found->second.second;
+          again != claimed.end() ? again->second : index.find_pending(name_, id);
+      const std::optional<StreamEntry> entry = index.find_entry(id);
       if (!entry && existing) {
         editor.erase(pending_name(name_, id));
         has_changed = true;
