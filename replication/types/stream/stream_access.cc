@@ -567,7 +567,17 @@ StreamView StreamView::of_groups(Key& key) {
   return {key, [](StreamView& view) {
             view.add(view.index_.entries().take(1));
             view.add(view.index_.groups());
+            view.index_.groups().for_each(
+                [&](const Element& group) { view.add_owned_by_each(group_name_of(group), 1); });
           }};
+}
+
+uint64_t StreamView::consumers(std::string_view group) const {
+  const auto has_lost_record = [&](const auto& consumer) {
+    return !elements_.find(consumer_name(group, consumer.first));
+  };
+  const auto lost = std::ranges::count_if(stream_.groups.at(group).consumers, has_lost_record);
+  return index_.consumers(group).count() + static_cast<uint64_t>(lost);
 }
 
 StreamView StreamView::of_consumers(Key& key, std::string_view group) {

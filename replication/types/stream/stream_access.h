@@ -185,7 +185,7 @@ class StreamView {
  public:
   static StreamView of_group(Key& key, std::string_view group);
   static StreamView of_first_entry(Key& key);
-  /// It has the first entry and all groups.
+  /// It has the first entry, all groups, and the first pending entry of each consumer.
   static StreamView of_groups(Key& key);
   static StreamView of_consumers(Key& key, std::string_view group);
   /// It has all groups and consumers, `count` entries, and as many pending ones of each consumer.
@@ -201,7 +201,7 @@ class StreamView {
   const Stream& stream() const { return stream_; }
   // These totals include the records that have not been loaded. `group` must be in stream().
   uint64_t groups() const { return index_.groups().count(); }
-  uint64_t consumers(std::string_view group) const { return index_.consumers(group).count(); }
+  uint64_t consumers(std::string_view group) const;
   uint64_t pending(std::string_view group) const { return index_.owned(group).count(); }
   uint64_t pending(std::string_view group, std::string_view consumer) const {
     return index_.owned(group, consumer).count();

@@ -160,6 +160,10 @@ TEST(StreamGroup, AConsumerWithPendingEntriesIsListedWithoutItsRecord) {
   });
   const std::string consumers = a.call({"XINFO", "CONSUMERS", "k", "group"});
   EXPECT_TRUE(consumers.starts_with("name x pending 1 ")) << consumers;
+  a.add("1-2");
+  a.read_group("y");
+  const std::string groups = a.call({"XINFO", "GROUPS", "k"});
+  EXPECT_TRUE(groups.starts_with("name group consumers 2 pending 2 ")) << groups;
 }
 
 TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {
