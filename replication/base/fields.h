@@ -131,6 +131,7 @@ class Writer {
   void write(const std::shared_ptr<const T>& value) {
     optional(value, [this](const T& present) { write(present); });
   }
+  void write(const std::monostate& /*nothing*/) {}
   template <typename... T>
   void write(const std::variant<T...>& value) {
     stream.fixed(static_cast<uint8_t>(value.index()));
@@ -255,6 +256,7 @@ class Reader {
   void read(std::shared_ptr<const T>& value) {
     optional(value, [this](T& present) { read(present); });
   }
+  void read(std::monostate& /*nothing*/) {}
   template <typename... T>
   void read(std::variant<T...>& value) {
     const size_t index = stream.u8();

@@ -475,7 +475,8 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
 /// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
 void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
   if (!outcome.dot.is_zero()) {
-    return parts_.leader.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
+    return parts_.leader.take_over(op, outcome.dot, outcome.detail_as<OvertakenSet>().newer_stamp,
+                                   now);
   }
   op.needs_leader = true;
   op.operation.fence = 0;

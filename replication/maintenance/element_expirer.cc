@@ -208,7 +208,7 @@ void ElementExpirer::submit(const Attempt& attempt, Now now) {
   removal.kind = OpKind::kModify;
   removal.modification = Modification::kRemoveExpiredFields;
   removal.key = core_.topology.with_partition(attempt.key.ref());
-  removal.expire_at_ms = attempt.until_ms;
+  removal.expired_by_ms = attempt.until_ms;
   removal.flags = attempt.may_remove ? OpFlags{0} : op_flag::kOnlyRetire;
   atomic::Forwarder::Submission submission;
   submission.group = core_.topology.log_group(removal.key.partition);
@@ -227,13 +227,11 @@ void ElementExpirer::on_reply(uint64_t key_hash, atomic::Forwarder::Result resul
     core_.notifications.note_arrival(key, 0, now);  // The fields may have been removed.
     return finish(key_hash, now.cluster_ms + kFieldRetryMs);
   }
-  const int64_t bits = reply->outcome->integer;
-  if ((bits & types::field_removal::kExpired) != 0 && core_.notifications.wants_expired_fields) {
-    core_.notifications.expired_fields.push_back(
-        {std::string(key.key), (bits & types::field_removal::kEmptied) != 0});
+  const auto removal = reply->outcome->detail_as<FieldRemoval>();
+  if (removal.has_expired && core_.notifications.wants_expired_fields) {
+    core_.notifications.expired_fields.push_back({std::string(key.key), removal.is_emptied});
   }
-  finish(key_hash,
-         now.cluster_ms + ((bits & types::field_removal::kMayHaveMore) != 0 ? 0 : kFieldGraceMs));
+  finish(key_hash, now.cluster_ms + (removal.may_have_more ? 0 : kFieldGraceMs));
 }
 
 void ElementExpirer::finish(uint64_t key_hash, uint64_t next_ms) {

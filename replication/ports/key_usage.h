@@ -32,11 +32,7 @@ struct KeyUsage {
   uint64_t accessed_ms = 0;               // Unix milliseconds on the cluster clock.
   uint8_t frequency = kInitialFrequency;  // The logarithmic counter that OBJECT FREQ returns.
 
-  /// Converts to and from the Outcome::integer of a read with op_flag::kWantUsage.
-  int64_t packed() const { return static_cast<int64_t>(accessed_ms << 8 | frequency); }
-  static KeyUsage unpack(int64_t packed) {
-    return {static_cast<uint64_t>(packed) >> 8, static_cast<uint8_t>(packed)};
-  }
+  static void fields(auto& io, auto& self) { io(self.accessed_ms, self.frequency); }
 };
 
 }  // namespace kindred

@@ -3,12 +3,14 @@
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <variant>
 #include <vector>
 
 #include "replication/base/request_tag.h"
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
 #include "replication/keyspace/key_partitions.h"
+#include "replication/ports/key_usage.h"
 #include "replication/ring/ring.h"
 
 namespace kindred::types {
@@ -113,8 +115,8 @@ enum class Modification : uint8_t {
   /// Deletes a key to free memory, provided that it still has the operation's `expected_digest`.
   /// With op_flag::kMergeable it needs no leader.
   kEvict,
-  /// Removes some of the hash fields that expired by the operation's `expire_at_ms`. Nodes send it
-  /// by themselves. The outcome's `integer` has types::field_removal bits.
+  /// Removes some of the hash fields that expired by the operation's `expired_by_ms`. Nodes send it
+  /// by themselves.
   kRemoveExpiredFields,
 };
 
@@ -137,8 +139,8 @@ inline constexpr OpFlags kWantState = 1U << 8;
 // With kWantState, also returns the conflict resolver's result, if any, in Outcome::value. COPY
 // uses this.
 inline constexpr OpFlags kWantResolved = 1U << 9;
-// Lets a read of a large collection return only a hash of the key's version, in Outcome::integer
-// with Outcome::is_abridged set. WATCH uses it together with kWantState and kWithoutValues.
+// Lets a read of a large collection return only a VersionFingerprint. WATCH uses it together with
+// kWantState and kWithoutValues.
 inline constexpr OpFlags kWantFingerprint = 1U << 10;
 // Makes a read run the types::Command in Operation::value, and return its
 // reply instead of the key's values.
@@ -164,7 +166,7 @@ inline constexpr OpFlags kHasPriorityKeys = 1U << 18;
 inline constexpr OpFlags kWholePartition = 1U << 19;
 // With kWholePartition, says that fewer than W replicas may hold those writes.
 inline constexpr OpFlags kAwaitsHints = 1U << 20;
-// Makes a read return a packed KeyUsage in Outcome::integer, or 0 if accesses are not tracked.
+// Makes a read return a KeyUsage in Outcome::detail, if accesses are tracked.
 inline constexpr OpFlags kWantUsage = 1U << 21;
 // Marks a read, collection write or procedure that stands for DGET, DPUT or DDEL. See
 // Operation::is_versioned().
@@ -211,6 +213,7 @@ struct Operation {
   Value value;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
   uint64_t expire_at_ms = 0;
+  uint64_t expired_by_ms = 0;  // It is read and transmitted only for kRemoveExpiredFields.
   int64_t operand = 0;  // The client's number: the increment of INCRBY or the offset of SETRANGE.
   int64_t replicas_wanted = 0;  // How many other replicas a WAIT waits for.
   /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
@@ -292,11 +295,39 @@ struct ReplicaReport {
   State state;  // The replica's state, which owns its values.
 };
 
+/// The detail of a read of a large collection with op_flag::kWantFingerprint.
+struct VersionFingerprint {
+  uint64_t hash = 0;
+  static void fields(auto& io, auto& self) { io(self.hash); }
+};
+
+/// The detail of a DGET that has left out elements of a large collection.
+struct ElementCount {
+  uint64_t total = 0;
+  static void fields(auto& io, auto& self) { io.varint(self.total); }
+};
+
+/// The detail of a forwarded SET that a newer version hides.
+struct OvertakenSet {
+  Stamp newer_stamp = 0;
+  static void fields(auto& io, auto& self) { io(self.newer_stamp); }
+};
+
+/// The detail of Modification::kRemoveExpiredFields.
+struct FieldRemoval {
+  bool has_expired = false;  // True if fields have expired that no earlier request found.
+  bool is_emptied = false;   // True if those were the last fields.
+  bool may_have_more = false;
+  static void fields(auto& io, auto& self) {
+    io.flags(self.has_expired, self.is_emptied, self.may_have_more);
+  }
+};
+
 /// The result of a request. It owns its values.
 struct Outcome {
   OutcomeCode code = OutcomeCode::kOk;
-  /// In a quorum error, `needed` and `seen` are the required and actual counts for the requirement
-  /// `unmet`.
+  /// The two numbers in an error message: the bound that the request has missed, which is the
+  /// quorum `unmet` or a limit on siblings, and the actual count.
   uint8_t needed = 0;
   uint8_t seen = 0;
   QuorumPart unmet = QuorumPart::kResponses;
@@ -305,7 +336,7 @@ struct Outcome {
   bool strict = true;
   /// With kNoReplicas, true if enough nodes are up for a sloppy quorum. It is never transmitted.
   bool has_sloppy_quorum = false;
-  bool has_value = false;  // False if the reply is nil and `value` is unused.
+  bool has_value = false;  // False if `value` is nil or a types::Command's RESP reply.
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `value` holds the reply to a read with kWantAnswer.
   bool is_answered = false;
@@ -318,7 +349,11 @@ struct Outcome {
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   /// With kWantEffects, the keyspace events that a types::Command has reported, one bit for each.
   uint64_t events = 0;
-  int64_t integer = 0;  // The numeric result of a request such as DEL, INCR, APPEND or WAIT.
+  int64_t integer = 0;  // The integer reply to a command such as DEL, INCR, APPEND or WAIT.
+  /// The result that only one kind of request has. These share their space, as outcomes are many.
+  std::variant<std::monostate, VersionFingerprint, ElementCount, KeyUsage, OvertakenSet,
+               FieldRemoval>
+      detail;
   /// The memory that the write of a types::Command takes besides its arguments.
   uint64_t memory_bytes = 0;
   Dot dot;  // The id of the version that was written, or zero if nothing was written.
@@ -334,6 +369,13 @@ struct Outcome {
   State state;
   ClientContext context;  // The causal context that DPUT or DDEL returns to the client.
   std::vector<ReplicaReport> replicas;  // The state of each replica, for DEXPLAIN.
+
+  /// Returns the detail, or default values if the outcome has none of this type.
+  template <typename Detail>
+  Detail detail_as() const {
+    const Detail* found = std::get_if<Detail>(&detail);
+    return found != nullptr ? *found : Detail{};
+  }
 };
 
 /// Returns an outcome with the given error code.

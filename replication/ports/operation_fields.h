@@ -107,6 +107,9 @@ void fields(auto& io, Of<Operation> auto& operation) {
   io.varint(operation.replicas_wanted, operation.fence, operation.stamp_above,
             operation.expected_digest);
   io.varint(operation.forwarded_ms, operation.blocked_since);
+  if (operation.modification == Modification::kRemoveExpiredFields) {
+    io(operation.expired_by_ms);
+  }
   io(operation.context, operation.key);
   value_field(io, operation.value, &Value::borrowed);
 }
@@ -119,6 +122,7 @@ void fields(auto& io, Of<Outcome> auto& outcome) {
            outcome.needs_confirmation, outcome.is_abridged, outcome.is_skipped);
   io(outcome.needed, outcome.seen, outcome.effects, outcome.dot, outcome.context, outcome.state);
   io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms, outcome.memory_bytes);
+  io(outcome.detail);
   io.list(outcome.replicas, kReplicaReportsMax, [&io](auto& report) {
     io(report.node, report.state);
     io.flags(report.up, report.answered, report.is_bootstrapped);

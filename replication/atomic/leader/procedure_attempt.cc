@@ -87,7 +87,7 @@ Outcome ProcedureAttempt::run(const Operation& operation) {
   }
   Outcome outcome = staged_.run(operation);
   if (wants_remote_usage(operation)) {
-    outcome.integer = remote_->take_result(operation.key).integer;
+    outcome.detail = remote_->take_result(operation.key).detail;
   }
   return outcome;
 }

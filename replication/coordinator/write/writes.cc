@@ -551,7 +551,7 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     // `fence`. Report that to the forwarding node, which asks the leader to repeat the SET.
     Outcome overtaken;
     overtaken.dot = write.dot;
-    overtaken.integer = static_cast<int64_t>(write.highest.stamp);
+    overtaken.detail = OvertakenSet{write.highest.stamp};
     return finish(op, std::move(overtaken), now);
   }
   if (next == Next::kUnordered && is_hidden) {

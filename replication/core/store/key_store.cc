@@ -83,7 +83,7 @@ PreparedWrite::Context KeyStore::write_context() {
 void KeyStore::add_usage(const KeyRef& key, uint64_t now_ms, Outcome* read) const {
   if (observer_ != nullptr) {
     const uint64_t written_ms = stamp_unix_ms(read->state.highest_stamp());
-    read->integer = observer_->usage_of(key, written_ms, now_ms).packed();
+    read->detail = observer_->usage_of(key, written_ms, now_ms);
   }
 }
 

@@ -68,8 +68,8 @@ uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
 }
 
 uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {
-  return read.is_abridged ? static_cast<uint64_t>(read.integer)
-                          : version_fingerprint(read.state, now_ms);
+  const auto* fingerprint = std::get_if<VersionFingerprint>(&read.detail);
+  return fingerprint != nullptr ? fingerprint->hash : version_fingerprint(read.state, now_ms);
 }
 
 }  // namespace kindred::types

@@ -59,10 +59,11 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
     return std::nullopt;
   }
   std::optional<Outcome> outcome(std::in_place);
-  outcome->integer = static_cast<int64_t>(all.count_at(now_ms));
+  const uint64_t count = all.count_at(now_ms);
+  outcome->detail = ElementCount{count};
   outcome->is_abridged = true;
   Sibling other;
-  if (uint64_t seed = 0; all.has_field_ttls() && outcome->integer > 0) {
+  if (uint64_t seed = 0; all.has_field_ttls() && count > 0) {
     // The newest element may have expired, so another one has to show the type.
     other = all.random_element(now_ms, &seed);
     request.args.push_back(field_name_of(other));

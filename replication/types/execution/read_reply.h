@@ -86,7 +86,7 @@ void answer_read(const ReadQuery& query, Outcome* outcome);
 ///
 /// The value of a DGET may be an encoded Command without a name, whose arguments name elements. The
 /// returned state then holds all versions of those, plus the newest element so that the caller can
-/// tell the type. `is_abridged` is set, and `integer` is the total number of elements.
+/// tell the type. `is_abridged` is set, and the detail is an ElementCount.
 [[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, const ReadQuery& query);
 
 enum class ReadConflict : uint8_t {

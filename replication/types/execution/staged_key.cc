@@ -52,7 +52,7 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
     Outcome outcome;
     outcome.state = all.head();
     outcome.is_abridged = true;
-    outcome.integer = static_cast<int64_t>(version_fingerprint(all, context.time.now_ms));
+    outcome.detail = VersionFingerprint{version_fingerprint(all, context.time.now_ms)};
     return outcome;
   }
   std::optional<Outcome> answer = read_collection(all, query_of(operation, context));

@@ -340,7 +340,7 @@ void restore_fields(std::span<const Element> fields, std::span<const int64_t> ex
 State expired_fields_of(const Operation& operation, const Collection& all, size_t* other_fields) {
   const FieldExpiryIndex& index = all.field_expiries();
   const size_t first = operation.has_flag(op_flag::kOnlyRetire) ? index.leftovers() : 0;
-  const size_t due = index.first_unexpired(all.secondary(), operation.expire_at_ms);
+  const size_t due = index.first_unexpired(all.secondary(), operation.expired_by_ms);
   const size_t end = std::min(due, first + kExpiredFieldsPerRequest);
   *other_fields = all.count_at(kRetiredFieldMs) - (end - std::min<size_t>(end, index.leftovers()));
   return all.expiring_fields(first, end - first);
@@ -349,16 +349,15 @@ State expired_fields_of(const Operation& operation, const Collection& all, size_
 Outcome remove_expired_fields(const Operation& operation, State* state, size_t other_fields,
                               uint64_t now_ms) {
   const size_t versions_before = unretired_versions(*state, now_ms);
-  const size_t fields = dispose_of_expired(std::min(operation.expire_at_ms, now_ms),
+  const size_t fields = dispose_of_expired(std::min(operation.expired_by_ms, now_ms),
                                            operation.has_flag(op_flag::kOnlyRetire), state);
   const size_t versions = unretired_versions(*state, now_ms);
   Outcome outcome;
   outcome.applied = fields > 0;
-  outcome.integer = fields >= kExpiredFieldsPerRequest ? field_removal::kMayHaveMore : 0;
-  if (versions < versions_before) {
-    outcome.integer |=
-        field_removal::kExpired | (versions + other_fields == 0 ? field_removal::kEmptied : 0);
-  }
+  const bool has_expired = versions < versions_before;
+  outcome.detail = FieldRemoval{.has_expired = has_expired,
+                                .is_emptied = has_expired && versions + other_fields == 0,
+                                .may_have_more = fields >= kExpiredFieldsPerRequest};
   return outcome;
 }
 

@@ -58,13 +58,6 @@ inline constexpr int64_t kDeleted = 8;
 /// One kRemoveExpiredFields request handles at most this many fields of a paged hash.
 inline constexpr size_t kExpiredFieldsPerRequest = 1024;
 
-/// The bits of Outcome::integer after kRemoveExpiredFields.
-namespace field_removal {
-inline constexpr int64_t kExpired = 1;  // Some fields have expired that no earlier request found.
-inline constexpr int64_t kEmptied = 2;  // Those were the last fields.
-inline constexpr int64_t kMayHaveMore = 4;
-}  // namespace field_removal
-
 /// Typed access to a hash. The methods follow the rules of Key.
 class Hash : public NamedElements {
  public:

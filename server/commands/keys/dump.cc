@@ -49,8 +49,8 @@ void render_object(Call& call, Outcome& outcome) {
   if (found == nullptr) {
     return call.reply().null();
   }
-  const KeyUsage usage = outcome.integer != 0 ? KeyUsage::unpack(outcome.integer)
-                                              : KeyUsage{stamp_unix_ms(found->dot.stamp)};
+  const auto* tracked = std::get_if<KeyUsage>(&outcome.detail);
+  const KeyUsage usage = tracked != nullptr ? *tracked : KeyUsage{stamp_unix_ms(found->dot.stamp)};
   const bool is_lfu = call.hub().settings().cache.is_lfu();
   const uint64_t idle_ms = call.now_ms() - std::min(call.now_ms(), usage.accessed_ms);
   switch (call.spec().id) {

@@ -210,7 +210,7 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
     // and keeps its value.
     if (collection->type != kTypeString) {
       const size_t count = read.is_abridged
-                               ? static_cast<size_t>(read.integer)
+                               ? read.detail_as<ElementCount>().total
                                : types::Elements(state, collection->type, now_ms).size();
       shown.back().value = Value::copied(std::to_string(count));
     }

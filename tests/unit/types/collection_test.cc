@@ -153,7 +153,7 @@ TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {
   encode_command({.name = {}, .args = {"e7"}}, &names);
   const auto part = read_collection(collection, query_for(op_flag::kWantState, names));
   ASSERT_TRUE(part.has_value());
-  EXPECT_EQ(part->integer, 300);
+  EXPECT_EQ(part->detail_as<ElementCount>().total, 300U);
   ASSERT_EQ(part->state.siblings.size(), 2U);
   EXPECT_EQ(element_of(part->state.siblings.front()).name, "e7");
   EXPECT_FALSE(read_collection(collection, query_for(op_flag::kWantState, "")).has_value());

@@ -59,13 +59,16 @@ class FieldTtls : public testing::Test {
                  ? Words{"HPERSIST", "k", "FIELDS", "1", name}
                  : Words{"HPEXPIREAT", "k", std::to_string(time), "FIELDS", "1", name});
   }
-  int64_t clean_up(StagedKey& key, OpFlags flags = 0) {
+  /// Returns the names of the flags that the FieldRemoval has.
+  std::string clean_up(StagedKey& key, OpFlags flags = 0) {
     Operation operation;
     operation.kind = OpKind::kModify;
     operation.modification = Modification::kRemoveExpiredFields;
     operation.flags = flags;
-    operation.expire_at_ms = now_ms_;
-    return run(key, operation).integer;
+    operation.expired_by_ms = now_ms_;
+    const auto removal = run(key, operation).detail_as<FieldRemoval>();
+    return std::string(removal.has_expired ? "expired" : "") +
+           (removal.is_emptied ? " emptied" : "") + (removal.may_have_more ? " more" : "");
   }
   int64_t now() const { return static_cast<int64_t>(now_ms_); }
   void page_from(size_t elements) { paging_ = {.elements_min = elements, .pages = {128, 4}}; }
@@ -170,7 +173,7 @@ TEST_F(FieldTtls, ATtlDoesNotRestoreADeletedField) {
   expire(west_, kSoonMs);
   east_ = merged();
   expect_shows(east_, {});
-  EXPECT_EQ(clean_up(east_), 0);
+  EXPECT_EQ(clean_up(east_), "");
   EXPECT_TRUE(east_.head().siblings.empty());
 }
 
@@ -206,8 +209,7 @@ TEST_F(FieldTtls, RetiringAFieldOverridesNoUnseenWrite) {
   const StagedKey overwritten = std::exchange(west_, shared);
   expire(west_, kLateMs);
   now_ms_ = kSoonMs;
-  EXPECT_EQ(clean_up(east_, op_flag::kOnlyRetire),
-            field_removal::kExpired | field_removal::kEmptied);
+  EXPECT_EQ(clean_up(east_, op_flag::kOnlyRetire), "expired emptied");
   expect_merged("1", kLateMs);
   west_ = overwritten;
   expect_merged("2", kNoFieldTtl);
@@ -313,9 +315,9 @@ TEST_F(FieldTtls, CommandsDoNotReadTheExpiredFieldsOfALargeHash) {
   } while (cursor != "0");
   EXPECT_EQ(scanned, 3U);
   now_ms_ = kLateMs;
-  EXPECT_EQ(clean_up(key), field_removal::kExpired | field_removal::kMayHaveMore);
+  EXPECT_EQ(clean_up(key), "expired more");
   clean_up(key);
-  EXPECT_EQ(clean_up(key), field_removal::kExpired | field_removal::kEmptied);
+  EXPECT_EQ(clean_up(key), "expired emptied");
 }
 
 }  // namespace

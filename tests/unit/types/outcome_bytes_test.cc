@@ -62,13 +62,32 @@ TEST(OutcomeBytes, EventsSurviveAndAreReset) {
   }
 }
 
+TEST(OutcomeBytes, DetailsSurviveAndAreReset) {
+  Outcome outcome;
+  Outcome decoded;
+  const auto pass = [&](const auto& detail) {
+    outcome.detail = detail;
+    EXPECT_TRUE(decode(encode(outcome), &decoded));
+    EXPECT_EQ(decoded.detail.index(), outcome.detail.index());
+    return decoded.detail_as<std::remove_cvref_t<decltype(detail)>>();
+  };
+  EXPECT_EQ(pass(VersionFingerprint{UINT64_MAX}).hash, UINT64_MAX);
+  EXPECT_EQ(pass(ElementCount{300}).total, 300U);
+  EXPECT_EQ(pass(OvertakenSet{7}).newer_stamp, 7U);
+  const KeyUsage usage = pass(KeyUsage{8, 9});
+  EXPECT_TRUE(usage.accessed_ms == 8 && usage.frequency == 9);
+  const FieldRemoval removal = pass(FieldRemoval{true, false, true});
+  EXPECT_TRUE(removal.has_expired && !removal.is_emptied && removal.may_have_more);
+  pass(std::monostate());
+}
+
 // Logs store these bytes, so a change needs a new format number.
 TEST(OutcomeBytes, IntegerReplyHasAStableFormat) {
   Outcome outcome;
   outcome.applied = true;
   outcome.integer = -2;
   EXPECT_EQ(hex(encode(outcome)),
-            "00000500000000000000000000000000000000000000000000000000000003000000000000");
+            "0000050000000000000000000000000000000000000000000000000000000300000000000000");
 }
 
 TEST(OutcomeBytes, MalformedInputIsRejected) {
