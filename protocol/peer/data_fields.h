@@ -109,7 +109,7 @@ void fields(auto& io, Of<Replicate> auto& message) {
   }
   if (is_hint) {
     io(hint_for);
-    io.check(hint_for != 0);
+    io.check(hint_for != 0 && hint_for < kLogRecords);
   }
   if (is_delta) {
     io(message.delta.through.stamp, message.delta.through.actor, message.delta.after);
@@ -214,7 +214,7 @@ void fields(auto& io, Of<TreeFetch> auto& message) {
 void fields(auto& io, Of<TreeReply> auto& message) {
   io(message.id);
   io.choice(message.status, FetchStatus::kNoHint);
-  io(message.leaf_level);
+  io(message.leaf_level, message.should_postpone);
   io.varint(message.keys);
   span_field(io, message.hashes, peer::kTreeNodesMax, [&io](auto& hash) { io(hash); });
   io.check(message.leaf_level <= entropy::MerkleTree::kLevelMax);
@@ -296,8 +296,9 @@ void fields(auto& io, Of<DifferenceFetch> auto& message) {
 
 void fields(auto& io, Of<DifferenceReply> auto& message) {
   io(message.id, message.rounds);
-  io.choice(message.status, FetchStatus::kDamaged);
-  io(message.page, message.type, message.digest, message.verdicts);
+  io.choice(message.status, FetchStatus::kInProgress);
+  io(message.page, message.type, message.digest, message.verdicts, message.has_gaps,
+     message.next_key);
   io.rest(message.record);
 }
 

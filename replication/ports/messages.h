@@ -142,10 +142,11 @@ enum class FetchStatus : uint8_t {
   kNotOwner,
   kFailed,
   kOverloaded,
-  kStale,    // The sender has an older cluster configuration than the receiver.
-  kBehind,   // The receiver has an older cluster configuration than the sender.
-  kNoHint,   // The fallback node has no hint for the key.
-  kDamaged,  // The key's record is corrupt. Only a DifferenceReply has this status.
+  kStale,       // The sender has an older cluster configuration than the receiver.
+  kBehind,      // The receiver has an older cluster configuration than the sender.
+  kNoHint,      // The fallback node has no hint for the key.
+  kDamaged,     // The key's record is corrupt. Only a DifferenceReply has this status.
+  kInProgress,  // The receiver of a DifferenceStep::kInvite is still fetching the differences.
 };
 
 struct FetchReply {
@@ -271,7 +272,6 @@ struct TreeFetch {
   /// The indexes of the requested tree nodes at `level`, in strictly ascending order.
   std::span<const uint32_t> nodes;
   /// If true, the request asks only whether the sender should postpone an exchange between sites.
-  /// The reply has no hashes, and has the status kOverloaded if it should.
   bool is_probe = false;
 };
 
@@ -281,6 +281,7 @@ struct TreeReply {
   uint8_t leaf_level = 0;
   uint64_t keys = 0;  // The number of keys in the replica.
   std::span<const uint64_t> hashes;
+  bool should_postpone = false;  // This is all that the reply to a probe says.
 };
 
 /// A key that a tombstone cleanup round will erase or compact, provided that its state still
@@ -368,8 +369,7 @@ enum class DifferenceStep : uint8_t {
   /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
   kInvite,
   /// Asks for the readable elements in a range of primary keys, to replace a damaged page. The
-  /// query holds the two bounds, or nothing if only the version metadata is wanted. The verdicts
-  /// are one byte that is 1 if part of the range is damaged, and the key at which to continue.
+  /// query holds the two bounds, or nothing if only the version metadata is wanted.
   kList,
 };
 
@@ -394,8 +394,6 @@ struct DifferenceFetch {
 struct DifferenceReply {
   MessageId id = 0;
   Rounds rounds = {};
-  /// In a reply to kInvite, `kBootstrapping` means that the replica is still fetching the
-  /// differences.
   FetchStatus status = FetchStatus::kOk;
   uint32_t page = 0;
   /// The collection's type, or kTypeString if the key is not a large collection and `record` is its
@@ -404,6 +402,8 @@ struct DifferenceReply {
   Digest digest = 0;               // The digest of the snapshot.
   std::string_view verdicts = {};  // The encoded comparison results (see DifferencePage).
   std::string_view record = {};
+  bool has_gaps = false;           // After kList, true if part of the range is damaged.
+  std::string_view next_key = {};  // After kList, the key at which to continue.
 };
 
 /// Tells a replica which of a partition's keys the sender's clients have just used

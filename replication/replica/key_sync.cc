@@ -218,7 +218,7 @@ void KeySync::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
     return;
   }
   run->heard_us = now.mono_us;
-  run->result.bytes += reply.verdicts.size() + reply.record.size();
+  run->result.bytes += reply.verdicts.size() + reply.next_key.size() + reply.record.size();
   if (reply.status == FetchStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
@@ -227,11 +227,13 @@ void KeySync::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
       run->result.is_damaged) {
     return end(*run, /*ok=*/run->result.is_damaged && run->kind == Kind::kList, now);
   }
-  if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
-    return pause(*run, now);
-  }
-  if (run->kind == Kind::kInvite) {
+  if (run->kind == Kind::kInvite &&
+      (reply.status == FetchStatus::kOk || reply.status == FetchStatus::kInProgress)) {
     return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
+  }
+  if (run->kind == Kind::kInvite ||
+      (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping)) {
+    return pause(*run, now);
   }
   core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
   if (run->kind == Kind::kList) {
@@ -293,8 +295,8 @@ void KeySync::take_listing(Run& run, const DifferenceReply& reply, Now now) {
   result.head.own();
   result.listed = std::exchange(result.head.siblings, {});
   result.counts = reply.status == FetchStatus::kOk;
-  result.is_damaged = reply.verdicts.starts_with('\1');
-  result.next = reply.verdicts.empty() ? "" : reply.verdicts.substr(1);
+  result.is_damaged = reply.has_gaps;
+  result.next = reply.next_key;
   if (reply.rounds.clean < core_.round_marks.required_round(key)) {
     result = {};  // The peer has missed a tombstone cleanup, so its data may have been deleted.
   }
@@ -555,7 +557,7 @@ void KeySync::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
     if (known->second.snapshot) {
       answer(from, message, known->second, now);
     } else if (message.part == DifferenceStep::kInvite) {
-      send_status(from, message, FetchStatus::kBootstrapping);
+      send_status(from, message, FetchStatus::kInProgress);
     }
     return;
   }
@@ -637,22 +639,29 @@ void KeySync::answer_list(NodeId from, const DifferenceFetch& message,
     ++core_.metrics.damaged_records_received;
     return send_status(from, message, FetchStatus::kFailed);
   }
-  const auto page = std::make_shared<std::optional<types::DifferencePage>>();
-  const auto work = [page, all, range, bytes_max = core_.config.difference_limits.bytes_max] {
+  struct Listing {
+    std::optional<types::DifferencePage> page = {};
+    bool has_gaps = false;
+    std::string next_key = {};
+  };
+  const auto listing = std::make_shared<Listing>();
+  const auto work = [listing, all, range, bytes_max = core_.config.difference_limits.bytes_max] {
     State listed = all->head();
     pages::Inspection read{.range = range, .bytes_max = bytes_max};
     read.visit = [&listed](Sibling&& element) { listed.siblings.push_back(std::move(element)); };
     all->primary().inspect(&read);
     types::sort_by_dot({listed.siblings.data(), listed.siblings.size()});
-    *page = {(read.gaps.empty() ? '\0' : '\1') + read.next, std::move(listed)};
+    *listing = {types::DifferencePage{{}, std::move(listed)}, !read.gaps.empty(), read.next};
   };
-  const auto then = [this, page, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
+  const auto then = [this, listing, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
     served_.erase({from, reply.id});
     // A lost key is left out, or its replicas would keep prompting each other to try again.
-    if (ok && (*page)->verdicts.starts_with('\1') && !core_.store.damage().contains(key.hash())) {
+    if (ok && listing->has_gaps && !core_.store.damage().contains(key.hash())) {
       core_.store.damage().report(key.ref(), core::Damage::kPages);
     }
-    send_page(from, reply, key.ref(), *page, now);
+    DifferenceReply completed = reply;
+    completed.has_gaps = listing->has_gaps;
+    send_page(from, completed, key.ref(), listing->page, now, listing->next_key);
   };
   served_.try_emplace({from, message.id});
   core_.page_work.run_later(message.key, all, work, then);
@@ -684,7 +693,8 @@ void KeySync::answer(NodeId from, const DifferenceFetch& message, Served& served
 }
 
 void KeySync::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
-                        const std::optional<types::DifferencePage>& page, Now now) {
+                        const std::optional<types::DifferencePage>& page, Now now,
+                        const std::string& next_key) {
   if (const auto served = served_.find({to, reply.id}); served != served_.end()) {
     served->second.is_answering = false;
     served->second.asked_us = now.mono_us;
@@ -693,7 +703,9 @@ void KeySync::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
     reply.status = FetchStatus::kFailed;
     return core_.ports.send(to, reply);
   }
-  auto send = [this, to, reply, verdicts = page->verdicts](std::string_view record) mutable {
+  auto send = [this, to, reply, next_key,
+               verdicts = page->verdicts](std::string_view record) mutable {
+    reply.next_key = next_key;
     reply.verdicts = verdicts;
     reply.record = record;
     core_.ports.send(to, reply);

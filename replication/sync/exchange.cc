@@ -154,7 +154,7 @@ void Exchange::ask_tree(const entropy::TreeNodesQuery& query) {
   expect<TreeReply>(request.id, peer_, [this](const TreeReply& reply) {
     spend(kMessageBytes + reply.hashes.size() * sizeof(uint64_t));
     if (reason_ == Reason::kProbe) {
-      result_.is_peer_busy = reply.status == FetchStatus::kOverloaded;
+      result_.is_peer_busy = reply.should_postpone;
       finish(/*ok=*/true);
     } else if (reply.status != FetchStatus::kOk ||
                !descent_.answer(tree(), {reply.leaf_level, reply.keys, reply.hashes})) {

@@ -127,7 +127,7 @@ void SiteRepair::on_probe(NodeId from, const TreeFetch& probe) {
   }
   TreeReply reply;
   reply.id = probe.id;
-  reply.status = is_busy ? FetchStatus::kOverloaded : FetchStatus::kOk;
+  reply.should_postpone = is_busy;
   core_.ports.send(from, reply);
 }
 
