@@ -53,19 +53,19 @@ void Notifier::poll(PollQuery query, Now now, Done done) {
 /// Commands whose purpose is to inspect the cluster still do.
 Notifier::Scope Notifier::scope_of(const PollQuery& query) const {
   using Kind = PollQuery::Kind;
-  if (!settings_.has_cluster_scope && query.kind != Kind::kNothing && !query.is_about_scripts()) {
+  if (!settings_.has_cluster_scope && !query.is_barrier() && !query.is_about_scripts()) {
     return Scope::kNode;
   }
-  const bool may_be_local = query.kind == Kind::kNothing || query.kind == Kind::kPublish ||
-                            query.kind == Kind::kReceivers;
+  const bool may_be_local =
+      query.is_barrier() || query.kind == Kind::kPublish || query.kind == Kind::kReceivers;
   return settings_.has_local_quorums && may_be_local ? Scope::kSite : Scope::kCluster;
 }
 
 void Notifier::poll_for_client(PollQuery query, Now now, Done done) {
   const Scope scope = scope_of(query);
-  // CLIENT TRACKING sends a query without arguments, to wait until the nodes know that this node
+  // CLIENT TRACKING sends this kind of query, to wait until the nodes know that this node
   // needs invalidations. The caches are cleared when a node that was not awaited confirms that.
-  if (query.kind == PollQuery::Kind::kNothing && query.words.empty()) {
+  if (query.kind == PollQuery::Kind::kNothing) {
     tracked_us_ = now.mono_us;
     feed_.set_tracks(true, now);
     return ask(std::move(query), scope, now,

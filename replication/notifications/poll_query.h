@@ -10,69 +10,67 @@
 
 namespace kindred::notifications {
 
-/// A query that a Notifier sends to every worker of every reachable node. Its arguments are in
-/// `words` and `number`.
+/// A query that a Notifier sends to every worker of every reachable node.
 struct PollQuery {
   enum class Kind : uint8_t {
-    /// Does nothing, so its answer only confirms that all earlier messages have been processed. If
-    /// `words` holds a script's SHA1 digest, the answer also counts the workers that lack that
-    /// script.
-    kNothing,
-    kPublish,    // Takes a channel and a message, publishes the message and counts its receivers.
-    kReceivers,  // Counts the clients that would receive a message on the given channel.
-    kChannels,   // Counts the subscribers of each channel that matches the given pattern.
-    kListeners,  // Counts the subscribers of each given channel.
-    kPatterns,   // Counts the subscribers of each pattern.
-    /// Counts the workers whose cluster configuration is older than version `number`, those with
-    /// unfinished writes, and those still erasing obsolete records. `worker_state` names the
-    /// counts.
+    kNothing,      // Its answer only confirms that all earlier messages have been processed.
+    kLacksScript,  // Like kNothing, but counts the workers that lack the script with a given SHA1.
+    kPublish,      // Publishes message() on the given channel, and counts its receivers.
+    kReceivers,    // Counts the clients that would receive a message on the given channel.
+    kChannels,     // Counts the subscribers of each channel that matches the given pattern.
+    kListeners,    // Counts the subscribers of each given channel.
+    kPatterns,     // Counts the subscribers of each pattern.
+    /// Counts the workers whose cluster configuration is older than `epoch`, those with unfinished
+    /// writes, and those still erasing obsolete records. `worker_state` names the counts.
     kState,
-    /// Runs SCRIPT KILL, or FUNCTION KILL if `number` is 1. The answer counts the outcomes under
-    /// the names in `kill_result`.
-    kKillScripts,
+    kLargeKeys,      // Counts the replicas of each key that has at least `bytes_min`, by full key.
+    kKillScripts,    // Runs SCRIPT KILL, and counts the outcomes under the names in `kill_result`.
+    kKillFunctions,  // Does the same for FUNCTION KILL.
     kBusyFunctions,  // Maps each busy function's description to its running time in milliseconds.
-    /// Sent by the partition leader that is running a script, to tell the client's node how long it
-    /// has run. `number` is the request ID and `words[0]` is the time in milliseconds.
+    /// Sent by the partition leader that is running a script, to tell the client's node that the
+    /// request `request_id` has run for `running_ms`.
     kScriptRuns,
-    /// The response to kScriptRuns for the request ID `number`. `words[0]` is the reason to abort
-    /// the script, or an empty string to let it continue.
-    kScriptVerdict,
-    /// Announces that a Sentinel client uses the service name `words[0]`.
-    kSentinelName,
-    kLargeKeys,  // Counts the replicas of each key that has at least `number` bytes, by full key.
+    kScriptVerdict,  // The response to kScriptRuns, with its `request_id` and an `abort_reason`.
+    kSentinelName,   // Announces that a Sentinel client uses the given service name.
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;
-  std::vector<std::string> words = {};
-  uint64_t number = 0;
-  /// The message of a kPublish query, if it is too large to copy for each receiver. The last
-  /// element of `words`, which normally holds the message, is then empty.
-  Value large_message = {};
+  std::vector<std::string> names = {};  // What the query is about, such as channels.
+  uint64_t epoch = 0;
+  uint64_t bytes_min = 0;
+  uint64_t request_id = 0;
+  uint64_t running_ms = 0;
+  std::string abort_reason = {};  // It is empty if the script may continue.
+  std::string small_message = {};
+  Value large_message = {};  // It is used if the message is too large to copy for each receiver.
 
+  bool is_barrier() const { return kind == Kind::kNothing || kind == Kind::kLacksScript; }
   bool is_about_scripts() const {
     return kind >= Kind::kKillScripts && kind <= Kind::kScriptVerdict;
   }
-  bool takes_one_word() const {
-    return kind == Kind::kReceivers || kind == Kind::kChannels || kind == Kind::kScriptRuns ||
-           kind == Kind::kScriptVerdict || kind == Kind::kSentinelName;
+  bool takes_one_name() const {
+    return (kind >= Kind::kLacksScript && kind <= Kind::kChannels) || kind == Kind::kSentinelName;
   }
   bool is_announcement() const { return kind >= Kind::kScriptRuns; }
   std::string_view message() const {
-    return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());
+    return large_message.size() != 0 ? large_message.bytes() : std::string_view(small_message);
   }
-  /// Adds the message of a kPublish query. The channel must have been added first.
-  void add_message(std::string_view bytes) {
+  void set_message(std::string_view bytes) {
     const bool is_large = bytes.size() >= kLargeValueBytes;
     large_message = is_large ? Value::copied(bytes) : Value();
-    words.emplace_back(is_large ? std::string_view() : bytes);
+    small_message = is_large ? std::string_view() : bytes;
   }
   /// `large_message` is not encoded. It travels as the attachment of the survey's request.
   static void fields(auto& io, auto& self) {
-    io.choice(self.kind, Kind::kLargeKeys);
-    io(self.of_shard_channels, self.words);
-    io.varint(self.number);
-    io.check(self.kind != Kind::kPublish || self.words.size() == 2);
-    io.check(!self.takes_one_word() || self.words.size() == 1);
+    io.choice(self.kind, Kind::kSentinelName);
+    io(self.of_shard_channels, self.names);
+    if (self.kind == Kind::kPublish) {
+      io(self.small_message);
+    } else {
+      io.varint(self.epoch, self.bytes_min, self.request_id, self.running_ms);
+      io(self.abort_reason);
+    }
+    io.check(!self.takes_one_name() || self.names.size() == 1);
   }
   friend bool operator==(const PollQuery&, const PollQuery&) = default;
 };

@@ -89,12 +89,12 @@ void BackupCoordinator::receive(NodeId from, const StepResult& result, uint64_t 
     return;
   }
   if (result.status == StepResult::Status::kFailed) {
-    return fail_at(from, result.text);
+    return fail_at(from, result.error);
   }
   progress.is_done = true;
   progress.is_bootstrapping = result.is_bootstrapping;
   if (step_ == Step::kStore) {
-    progress.directory = result.text;
+    progress.directory = result.directory;
   }
   if (std::ranges::all_of(nodes_, [](const auto& one) { return one.second.is_done; })) {
     end_step(now_ms);
@@ -229,7 +229,7 @@ void BackupParticipant::receive(NodeId from, const Request& request, const surve
   }
   heard_ms_ = now_ms;
   if (result_.status == StepResult::Status::kFailed) {
-    refuse(result_.text);
+    refuse(result_.error);
   } else if (is_active_ && request.step == Step::kAbort) {
     give_up("the coordinator cancelled the backup");
   } else if (is_active_ && result_.status == StepResult::Status::kDone &&
@@ -273,7 +273,7 @@ void BackupParticipant::perform() {
 void BackupParticipant::take_result(const StepResult& result) {
   is_performing_ = false;
   if (result.status == StepResult::Status::kFailed) {
-    give_up(result.text, /*keeps_part=*/step_ == Step::kConfirm);
+    give_up(result.error, /*keeps_part=*/step_ == Step::kConfirm);
   } else if (result.status == StepResult::Status::kDone) {
     result_ = result;
     is_active_ = step_ != Step::kConfirm;

@@ -78,17 +78,18 @@ struct StepResult {
   enum class Status : uint8_t { kUnfinished, kDone, kFailed };
 
   Status status = Status::kUnfinished;
-  std::string text = {};          // The error or, after kStore, the backup's directory on the node.
+  std::string error = {};
+  std::string directory = {};     // After kStore, the backup's directory on the node.
   bool is_bootstrapping = false;  // After kPrepare, true if the node may lack data that it owns.
 
-  /// Returns a failure, or a success if `error` is empty.
-  static StepResult from_error(const std::string& error) {
-    return {error.empty() ? Status::kDone : Status::kFailed, error};
+  /// Returns a failure, or a success if `reason` is empty.
+  static StepResult from_error(const std::string& reason) {
+    return {reason.empty() ? Status::kDone : Status::kFailed, reason};
   }
 
   static void fields(auto& io, auto& self) {
     io.choice(self.status, Status::kFailed);
-    io(self.text, self.is_bootstrapping);
+    io(self.error, self.directory, self.is_bootstrapping);
   }
   friend bool operator==(const StepResult&, const StepResult&) = default;
 };

@@ -188,16 +188,17 @@ void SessionHub::survey_done(ClientToken token, SurveyResult&& result) {
 // --- cluster-wide queries and key changes ---
 
 notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
-  const std::vector<std::string>& words = query.words;
   notifications::Tally tally;
   switch (query.kind) {
     case notifications::PollQuery::Kind::kNothing:
-      // If the query names a script, report whether this node still lacks that script.
-      if (!words.empty() && !scripts().catalog().is_loaded(words[0])) {
+      break;
+    case notifications::PollQuery::Kind::kLacksScript:
+      if (!scripts().catalog().is_loaded(query.names[0])) {
         tally[""] = 1;
       }
       break;
     case notifications::PollQuery::Kind::kKillScripts:
+    case notifications::PollQuery::Kind::kKillFunctions:
     case notifications::PollQuery::Kind::kBusyFunctions:
     case notifications::PollQuery::Kind::kScriptRuns:
     case notifications::PollQuery::Kind::kScriptVerdict:
@@ -209,11 +210,11 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kPatterns:
       return pubsub_.answer(query);
     case notifications::PollQuery::Kind::kSentinelName:
-      sentinel_.learn(words[0], service_->mono_ms());
+      sentinel_.learn(query.names[0], service_->mono_ms());
       break;
     case notifications::PollQuery::Kind::kState:
       tally[notifications::worker_state::kBehind] =
-          gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;
+          gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.epoch ? 1 : 0;
       tally[notifications::worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
       break;
     case notifications::PollQuery::Kind::kLargeKeys:

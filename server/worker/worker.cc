@@ -137,7 +137,7 @@ notifications::Tally Worker::answer(const notifications::PollQuery& query) {
     tally[notifications::worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
   } else if (query.kind == notifications::PollQuery::Kind::kLargeKeys && state_.driver) {
     for (const auto& [hash, entry] : state_.driver->shard().largest_keys(1, state_.now).entries()) {
-      if (entry.size.bytes >= query.number) {
+      if (entry.size.bytes >= query.bytes_min) {
         ++tally[entry.key];
       }
     }

@@ -22,7 +22,7 @@ constexpr std::string_view kNoEntryReason =
 const session::SentinelView& view_for_name(Call& call) {
   if (call.hub().sentinel().learn(call.arg(2), call.service().mono_ms())) {
     call.service().announce({.kind = notifications::PollQuery::Kind::kSentinelName,
-                             .words = {std::string(call.arg(2))}});
+                             .names = {std::string(call.arg(2))}});
   }
   return call.hub().sentinel().view();
 }

@@ -67,13 +67,13 @@ Async<> query_subscribers(Call& call, PollKind kind) {
   notifications::PollQuery query{kind, is_sharded};
   std::vector<std::string> channels;
   if (kind == PollKind::kPublish) {
-    query.words.emplace_back(call.arg(1));
-    query.add_message(call.arg(2));
+    query.names.emplace_back(call.arg(1));
+    query.set_message(call.arg(2));
   } else if (kind == PollKind::kChannels) {
-    query.words.emplace_back(call.arg_count() == 3 ? call.arg(2) : "*");
+    query.names.emplace_back(call.arg_count() == 3 ? call.arg(2) : "*");
   } else {
     channels.assign(call.args().begin() + 2, call.args().end());
-    query.words = channels;
+    query.names = channels;
   }
   AsyncTask::of(call).release_arguments();
   notifications::Tally tally = co_await poll_nodes(call, std::move(query));

@@ -29,8 +29,8 @@ namespace {
 /// Implements SCRIPT KILL and FUNCTION KILL.
 Async<> kill_busy_scripts(Call& call, bool of_functions) {
   AsyncTask::of(call).release_arguments();
-  notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kKillScripts,
-                                 .number = of_functions ? 1U : 0U};
+  using Kind = notifications::PollQuery::Kind;
+  notifications::PollQuery query{.kind = of_functions ? Kind::kKillFunctions : Kind::kKillScripts};
   const notifications::Tally tally = co_await poll_nodes(call, std::move(query));
   if (tally.contains(notifications::kill_result::kKilled)) {
     call.reply().ok();
@@ -87,8 +87,8 @@ Async<> await_other_nodes(Call& call, std::shared_ptr<const catalog::Script> loa
   AsyncTask::of(call).release_arguments();
   const uint64_t until_ms = call.service().mono_ms() + call.hub().request_timeout_ms() / 2;
   for (bool asks = true; asks;) {
-    notifications::PollQuery query;
-    query.words.push_back(loaded != nullptr ? loaded->sha : std::string());
+    notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kLacksScript};
+    query.names.push_back(loaded != nullptr ? loaded->sha : std::string());
     notifications::Tally missing = co_await poll_nodes(call, std::move(query));
     // A node that lacks the script may still be receiving it. A large script is sent in chunks, so
     // the query can arrive before the last chunk.

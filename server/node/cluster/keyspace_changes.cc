@@ -179,7 +179,7 @@ void KeyspaceChanges::measure(std::function<void(colocation::ReplicaSizes)> done
 void KeyspaceChanges::find_large_keys(uint64_t bytes_min,
                                       std::function<void(colocation::LargeKeys)> done) {
   // If a member does not answer, the other replicas of its keys still report them.
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .number = bytes_min},
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .bytes_min = bytes_min},
                       [report = std::move(done)](const notifications::Tally& tally, bool) {
                         colocation::LargeKeys keys;
                         for (const auto& [key, replicas] : tally) {
@@ -242,7 +242,7 @@ NodeId KeyspaceChanges::driver_for(NodeId named) {
 
 void KeyspaceChanges::ask_members(uint64_t epoch,
                                   std::function<void(const colocation::MembersState&)> done) {
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch},
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .epoch = epoch},
                       [report = std::move(done)](notifications::Tally tally, bool all_answered) {
                         report({all_answered, tally[notifications::worker_state::kBehind] != 0,
                                 tally[notifications::worker_state::kWrites] != 0,

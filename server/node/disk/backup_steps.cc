@@ -141,7 +141,8 @@ void BackupSteps::store(const Done& done) {
     return done({snapshot::StepResult::Status::kUnfinished});
   }
   const auto report = [done, path = job_->writer.path()](const Result<>& stored) {
-    done(stored ? snapshot::StepResult{snapshot::StepResult::Status::kDone, path}
+    done(stored ? snapshot::StepResult{.status = snapshot::StepResult::Status::kDone,
+                                       .directory = path}
                 : snapshot::StepResult::from_error(stored.error() + kDiskAdvice));
   };
   if (!*job_->checkpointed) {

@@ -674,8 +674,8 @@ void CommandRunner::request_verdict() {
   }
   asked_ms_ = now_ms;
   hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptRuns,
-                           .words = {std::to_string(running_ms())},
-                           .number = request_.position.id});
+                           .request_id = request_.position.id,
+                           .running_ms = running_ms()});
 }
 
 std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub, const Operation& operation,

@@ -153,7 +153,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key, bool may_wait)
   const auto stop = [&](ProcedureResult::Status status) {
     if (result_.status == kDone || (result_.status == kKeysMigrate && status == kKeysMigrate)) {
       result_.status = status;
-      result_.keys.push_back({key.database, std::string(key.key)});
+      result_.unavailable.push_back({key.database, std::string(key.key)});
     }
     return std::nullopt;
   };
@@ -347,8 +347,8 @@ void KeyAccess::finish() {
     if (wants_changed_keys()) {
       changed_.erase(last_written_);
     }
-    result_.keys.assign(changed_.begin(), changed_.end());
-    result_.keys.push_back(std::move(last_written_));
+    result_.written.assign(changed_.begin(), changed_.end());
+    result_.written.push_back(std::move(last_written_));
   }
 }
 

@@ -82,18 +82,18 @@ bool accept_result(Call& call, const ProcedureRequest& request, Outcome& outcome
   if (!result->is_trace_complete && call.session().tracker() != nullptr) {
     hub.tracking().invalidate_all();
   }
-  if (result->keys.empty()) {
+  if (result->written.empty()) {
     return true;
   }
   WriteHistory& history = call.session().write_history();
-  for (const KeyName& name : result->keys) {
+  for (const KeyName& name : result->written) {
     const KeyRef key = hub.gateway().layout().client_key(name.database, name.name);
-    &name == &result->keys.back() ? history.note_finished(key, outcome)
-                                  : history.note_partition(key);
+    &name == &result->written.back() ? history.note_finished(key, outcome)
+                                     : history.note_partition(key);
   }
   if ((hub.gateway().wanted_changes() & notifications::kWantChangedKeys) != 0) {
     changes.all_keys |= (request.wanted_changes & notifications::kWantChangedKeys) == 0;
-    for (KeyName& key : result->keys) {
+    for (KeyName& key : result->written) {
       const bool is_settled = hub.gateway().overlaps_read_quorum(
           procedure_operation(hub.gateway().layout().client_key(key.database, key.name), {}));
       changes.keys.push_back({std::move(key.name), call.session().info().id, is_settled});
@@ -149,7 +149,7 @@ void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_
         notifications::PollQuery message{notifications::PollQuery::Kind::kPublish,
                                          traced.spec->id == commands::CommandId::kSpublish,
                                          {traced.args[1]}};
-        message.add_message(args[2]);
+        message.set_message(args[2]);
         ++unpublished_;
         publishers_.push_back(static_cast<size_t>(&result - results_.data()));
         call.call_service([&](NodeService& service, ClientToken token) {
@@ -564,7 +564,7 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
         // per request.
         resend_deadline_ms_ = 0;
       }
-      migrating_ = std::move(result.keys);
+      migrating_ = std::move(result.unavailable);
       return continue_as_first(call, &ProcedureCall::resend);
     case kRefused:
       // A command on one key is a procedure only because it follows one.
@@ -572,7 +572,7 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
                  ? continue_as_first(call, &ProcedureCall::fall_back)
                  : fail(call, result.error);
     case kNeedsLeader:
-      key_ = std::move(result.keys.front());
+      key_ = std::move(result.unavailable.front());
       return send(call);
   }
 }

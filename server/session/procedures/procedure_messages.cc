@@ -94,7 +94,7 @@ void result_fields(auto& io, codec::Of<ProcedureResult> auto& result) {
   io.choice(result.status, ProcedureResult::Status::kRefused);
   io.varint(result.hits, result.misses);
   io.flags(result.is_trace_complete, result.uses_whole_store, result.is_contended);
-  io(result.error, result.keys, result.events);
+  io(result.error, result.written, result.unavailable, result.events);
   io.list(result.calls, codec::kNoLimit, [&io](auto& call) {
     auto command = static_cast<uint16_t>(call.command);
     io.varint(command, call.count);

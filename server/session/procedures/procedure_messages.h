@@ -163,20 +163,20 @@ struct ProcedureResult {
     /// The request must be sent again, with its script sources, once all earlier commands have been
     /// answered.
     kResend,
-    kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
+    kKeysMigrate,  // The request must be sent again after its `unavailable` keys have migrated.
     kRefused,      // The request cannot run atomically; see `error`.
     /// A script that declared no keys was running on the client's node and tried to access the key
-    /// in `keys`. It must start again at that key's partition leader. This status is never sent
-    /// over the network.
+    /// in `unavailable`. It must start again at that key's partition leader. This status is never
+    /// sent over the network.
     kNeedsLeader,
   };
 
   Status status = Status::kDone;
   std::vector<CommandResult> commands;
-  /// If the status is kDone, the last entry is the key that was written last. It follows all other
-  /// written keys if the request wants changed keys, and otherwise one for each of their
-  /// partitions.
-  std::vector<KeyName> keys;
+  /// The last entry is the key that was written last. It follows all other written keys if the
+  /// request wants changed keys, and otherwise one for each of their partitions.
+  std::vector<KeyName> written;
+  std::vector<KeyName> unavailable;  // The keys that stopped the request.
   std::vector<notifications::KeyEvent> events;
   uint64_t hits = 0;
   uint64_t misses = 0;

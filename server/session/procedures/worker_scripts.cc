@@ -134,30 +134,30 @@ std::shared_ptr<const access::User> WorkerScripts::user_with(const std::string& 
 }
 
 void WorkerScripts::answer_leader(const notifications::PollQuery& query) {
-  const auto running_ms = static_cast<uint64_t>(resp::parse_int64(query.words[0]).value_or(0));
   for (ScriptCaller& caller : callers_) {
-    if (caller.request_id() == query.number) {
-      return hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptVerdict,
-                                      .words = {std::string(caller.abort_reason(running_ms))},
-                                      .number = query.number});
+    if (caller.request_id() == query.request_id) {
+      return hub_.service().announce(
+          {.kind = notifications::PollQuery::Kind::kScriptVerdict,
+           .request_id = query.request_id,
+           .abort_reason = std::string(caller.abort_reason(query.running_ms))});
     }
   }
 }
 
 notifications::Tally WorkerScripts::answer(const notifications::PollQuery& query) {
+  using Kind = notifications::PollQuery::Kind;
   notifications::Tally tally;
-  if (query.kind == notifications::PollQuery::Kind::kScriptRuns) {
+  if (query.kind == Kind::kScriptRuns) {
     answer_leader(query);
   }
   for (CommandRunner* const runner : running_) {
-    if (query.kind == notifications::PollQuery::Kind::kScriptVerdict &&
-        runner->request_id() == query.number) {
-      runner->take_verdict(query.words[0]);
-    } else if (query.kind == notifications::PollQuery::Kind::kBusyFunctions && runner->is_busy() &&
-               runner->is_function()) {
+    if (query.kind == Kind::kScriptVerdict && runner->request_id() == query.request_id) {
+      runner->take_verdict(query.abort_reason);
+    } else if (query.kind == Kind::kBusyFunctions && runner->is_busy() && runner->is_function()) {
       tally[runner->describe()] = runner->running_ms();
-    } else if (query.kind == notifications::PollQuery::Kind::kKillScripts && runner->is_busy()) {
-      const bool is_meant = runner->is_function() == (query.number != 0);
+    } else if ((query.kind == Kind::kKillScripts || query.kind == Kind::kKillFunctions) &&
+               runner->is_busy()) {
+      const bool is_meant = runner->is_function() == (query.kind == Kind::kKillFunctions);
       if (is_meant) {
         runner->kill();
       }

@@ -90,16 +90,16 @@ size_t PubSub::publish(const Publication& publication) {
 notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
   const SubscriptionKind kind =
       query.of_shard_channels ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
-  const std::vector<std::string>& words = query.words;
+  const std::vector<std::string>& names = query.names;
   notifications::Tally tally;
   switch (query.kind) {
     case notifications::PollQuery::Kind::kPublish:
-      tally[""] = publish({query.of_shard_channels, words[0], query.message()});
+      tally[""] = publish({query.of_shard_channels, names[0], query.message()});
       break;
     case notifications::PollQuery::Kind::kReceivers:
-      tally[""] = listeners(kind, words[0]).size();
+      tally[""] = listeners(kind, names[0]).size();
       if (!query.of_shard_channels) {
-        visit_matching(words[0], [&](const std::string&, const auto& sessions) {
+        visit_matching(names[0], [&](const std::string&, const auto& sessions) {
           tally[""] += sessions.size();
         });
       }
@@ -107,7 +107,7 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kChannels: {
       resp::GlobMatcher glob;
       for (const auto& [name, sessions] : listeners(kind)) {
-        const resp::GlobMatch match = glob.match(words[0], name);
+        const resp::GlobMatch match = glob.match(names[0], name);
         if (match == resp::GlobMatch::kTooCostly) {
           return {{name, kUndecided}};
         }
@@ -118,7 +118,7 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
       break;
     }
     case notifications::PollQuery::Kind::kListeners:
-      for (const std::string& name : words) {
+      for (const std::string& name : names) {
         tally[name] = listeners(kind, name).size();
       }
       break;

@@ -220,7 +220,11 @@ TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
                                      {5, 6, false},
                                      {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
                                      {11, 12}});
-  expect_exact_encoding(PollQuery{PollQuery::Kind::kPublish, true, {"channel", "text"}, 8});
+  expect_exact_encoding(PollQuery{.kind = PollQuery::Kind::kPublish,
+                                  .of_shard_channels = true,
+                                  .names = {"channel"},
+                                  .small_message = "text"});
+  expect_exact_encoding(PollQuery{PollQuery::Kind::kScriptVerdict, false, {}, 1, 2, 3, 4, "why"});
   expect_exact_encoding(Tally{{"a", 1}, {"b", 2}});
   for (const PollQuery::Kind kind : {PollQuery::Kind::kChannels, PollQuery::Kind::kPublish}) {
     EXPECT_FALSE(codec::decode<PollQuery>(codec::encode(PollQuery{kind})).has_value());

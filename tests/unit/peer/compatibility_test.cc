@@ -58,7 +58,10 @@ TEST(Compatibility, NotificationsMatchTheRecording) {
                             {5, 6, false},
                             {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
                             {11, 12}};
-  const PollQuery query{PollQuery::Kind::kPublish, true, {"channel", "text"}, 8};
+  const PollQuery query{.kind = PollQuery::Kind::kPublish,
+                        .of_shard_channels = true,
+                        .names = {"channel"},
+                        .small_message = "text"};
   const Tally tally{{"a", 1}, {"b", 2}};
   expect_recorded_wire("notifications",
                        {codec::encode(report), codec::encode(query), codec::encode(tally)});

@@ -146,7 +146,7 @@ class ScriptedService final : public session::NodeService {
       return inner_.poll(token, std::move(question));
     }
     if (question.kind == notifications::PollQuery::Kind::kPublish) {
-      spread_.push_back(question.words.back());
+      spread_.push_back(question.small_message);
     }
     other_tokens_.push_back(token);
   }
