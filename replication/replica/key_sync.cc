@@ -639,29 +639,22 @@ void KeySync::answer_list(NodeId from, const DifferenceFetch& message,
     ++core_.metrics.damaged_records_received;
     return send_status(from, message, FetchStatus::kFailed);
   }
-  struct Listing {
-    std::optional<types::DifferencePage> page = {};
-    bool has_gaps = false;
-    std::string next_key = {};
-  };
-  const auto listing = std::make_shared<Listing>();
-  const auto work = [listing, all, range, bytes_max = core_.config.difference_limits.bytes_max] {
+  const auto page = std::make_shared<std::optional<types::DifferencePage>>();
+  const auto work = [page, all, range, bytes_max = core_.config.difference_limits.bytes_max] {
     State listed = all->head();
     pages::Inspection read{.range = range, .bytes_max = bytes_max};
     read.visit = [&listed](Sibling&& element) { listed.siblings.push_back(std::move(element)); };
     all->primary().inspect(&read);
     types::sort_by_dot({listed.siblings.data(), listed.siblings.size()});
-    *listing = {types::DifferencePage{{}, std::move(listed)}, !read.gaps.empty(), read.next};
+    *page = types::DifferencePage{{}, std::move(listed), !read.gaps.empty(), read.next};
   };
-  const auto then = [this, listing, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
+  const auto then = [this, page, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
     served_.erase({from, reply.id});
     // A lost key is left out, or its replicas would keep prompting each other to try again.
-    if (ok && listing->has_gaps && !core_.store.damage().contains(key.hash())) {
+    if (ok && (*page)->has_gaps && !core_.store.damage().contains(key.hash())) {
       core_.store.damage().report(key.ref(), core::Damage::kPages);
     }
-    DifferenceReply completed = reply;
-    completed.has_gaps = listing->has_gaps;
-    send_page(from, completed, key.ref(), listing->page, now, listing->next_key);
+    send_page(from, reply, key.ref(), *page, now);
   };
   served_.try_emplace({from, message.id});
   core_.page_work.run_later(message.key, all, work, then);
@@ -693,8 +686,7 @@ void KeySync::answer(NodeId from, const DifferenceFetch& message, Served& served
 }
 
 void KeySync::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
-                        const std::optional<types::DifferencePage>& page, Now now,
-                        const std::string& next_key) {
+                        const std::optional<types::DifferencePage>& page, Now now) {
   if (const auto served = served_.find({to, reply.id}); served != served_.end()) {
     served->second.is_answering = false;
     served->second.asked_us = now.mono_us;
@@ -703,7 +695,8 @@ void KeySync::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
     reply.status = FetchStatus::kFailed;
     return core_.ports.send(to, reply);
   }
-  auto send = [this, to, reply, next_key,
+  reply.has_gaps = page->has_gaps;
+  auto send = [this, to, reply, next_key = page->next_key,
                verdicts = page->verdicts](std::string_view record) mutable {
     reply.next_key = next_key;
     reply.verdicts = verdicts;

@@ -169,8 +169,7 @@ class KeySync {
                    DifferenceReply reply);
   void answer(NodeId from, const DifferenceFetch& message, Served& served, Now now);
   void send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
-                 const std::optional<types::DifferencePage>& page, Now now,
-                 const std::string& next_key = {});
+                 const std::optional<types::DifferencePage>& page, Now now);
   void send_status(NodeId to, const DifferenceFetch& message, FetchStatus status);
 
   core::ShardCore& core_;

@@ -56,6 +56,8 @@ struct DifferencePage {
   /// requester asked to have listed. The values of writes that the requester has already seen are
   /// omitted.
   State listed;
+  bool has_gaps = false;  // These two are for DifferenceStep::kList; see DifferenceReply.
+  std::string next_key = {};
 };
 
 /// Answers a query from DifferenceWalk::query() by comparing its range checksums with `all`.
