@@ -7,21 +7,6 @@
 #include "replication/base/assert.h"
 #include "replication/entropy/tree.h"
 
-namespace kindred::peer {
-
-/// The kind of each alternative of Message, in the order of the variant.
-inline constexpr MessageKind kMessageKinds[] = {
-    MessageKind::kReplicate,       MessageKind::kReplicateAck,    MessageKind::kFetch,
-    MessageKind::kFetchReply,      MessageKind::kForward,         MessageKind::kForwardReply,
-    MessageKind::kFetchRange,      MessageKind::kFetchRangeReply, MessageKind::kTreeFetch,
-    MessageKind::kTreeReply,       MessageKind::kRoundCall,       MessageKind::kRoundReply,
-    MessageKind::kLeader,          MessageKind::kAwait,           MessageKind::kWake,
-    MessageKind::kDifferenceFetch, MessageKind::kDifferenceReply, MessageKind::kRelayReceipt,
-    MessageKind::kAccessReport,    MessageKind::kScrubRequest,    MessageKind::kScrubReply};
-static_assert(std::size(kMessageKinds) == std::variant_size_v<Message>);
-
-}  // namespace kindred::peer
-
 // The fields of each Message. A Message owns nothing, so the Reader's stream supplies the objects
 // and lists that it points to (see MessageStorage).
 namespace kindred::codec {

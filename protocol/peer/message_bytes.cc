@@ -61,7 +61,8 @@ size_t message_bytes_max(const Message& message) {
 char* store_message(char* to, const Message& message) {
   char* const body = to + kMessageHeaderBytes;
   char* const end = write_body(MessageOutput{body}, message).at;
-  store_le(store_le(to, kMessageKinds[message.index()]), static_cast<uint32_t>(end - body));
+  store_le(store_le(to, static_cast<uint8_t>(message.index() + 1)),
+           static_cast<uint32_t>(end - body));
   return end;
 }
 

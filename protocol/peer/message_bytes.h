@@ -1,5 +1,6 @@
 #pragma once
 
+#include <boost/mp11/algorithm.hpp>
 #include <cstddef>
 #include <cstdint>
 
@@ -7,31 +8,10 @@
 
 namespace kindred::peer {
 
-/// The type of a message in a data frame. Each message is encoded as its kind (1 byte), body length
-/// (4 bytes) and body.
-enum class MessageKind : uint8_t {
-  kReplicate = 1,
-  kReplicateAck = 2,
-  kFetch = 3,
-  kFetchReply = 4,
-  kForward = 5,
-  kForwardReply = 6,
-  kFetchRange = 7,
-  kFetchRangeReply = 8,
-  kTreeFetch = 16,
-  kTreeReply = 17,
-  kRoundCall = 20,
-  kRoundReply = 21,
-  kLeader = 22,
-  kAwait = 25,
-  kWake = 26,
-  kDifferenceFetch = 32,
-  kDifferenceReply = 33,
-  kRelayReceipt = 40,
-  kAccessReport = 41,
-  kScrubRequest = 46,
-  kScrubReply = 47,
-};
+/// Each message of a data frame is encoded as its kind (1 byte), body length (4 bytes) and body.
+/// The kind is the message's position in the variant Message, counting from 1.
+template <typename Content>
+inline constexpr uint8_t kKindOf = boost::mp11::mp_find<Message, Content>::value + 1;
 
 inline constexpr size_t kMessageHeaderBytes = 5;
 

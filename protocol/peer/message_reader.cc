@@ -1,6 +1,5 @@
 #include "protocol/peer/message_reader.h"
 
-#include <algorithm>
 #include <boost/mp11/algorithm.hpp>
 
 #include "protocol/peer/data_fields.h"
@@ -107,16 +106,14 @@ const Message* MessageReader::fail() {
 }
 
 bool MessageReader::read_body(std::string_view bytes, bool is_skimming) {
-  const auto* const found =
-      std::ranges::find(kMessageKinds, static_cast<MessageKind>(bytes.front()));
-  if (found == std::end(kMessageKinds)) {
+  const size_t kind = static_cast<uint8_t>(bytes.front());
+  if (kind == 0 || kind > std::variant_size_v<Message>) {
     return false;
   }
   codec::Reader io{MessageInput{ByteReader(bytes.substr(kMessageHeaderBytes)), partitions_,
                                 storage_, is_skimming}};
   boost::mp11::mp_with_index<std::variant_size_v<Message>>(
-      static_cast<size_t>(found - kMessageKinds),
-      [&](auto index) { io(message_.emplace<decltype(index)::value>()); });
+      kind - 1, [&](auto index) { io(message_.emplace<decltype(index)::value>()); });
   return io.stream.complete();
 }
 

@@ -429,6 +429,7 @@ struct ScrubReply {
   uint64_t keys_damaged = 0;  // The keys that are still damaged.
 };
 
+/// The order is part of the peer protocol, so a new message goes last.
 using Message = std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply,
                              FetchRange, FetchRangeReply, TreeFetch, TreeReply, RoundCall,
                              RoundReply, LeaderMessage, Await, Wake, DifferenceFetch,

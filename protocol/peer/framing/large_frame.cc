@@ -242,10 +242,10 @@ PartialFrame PartReader::interrupt() {
   if (frame_ == nullptr || kept_.bytes > received_bytes_) {
     return std::exchange(kept_, {});
   }
-  const auto kind = static_cast<MessageKind>(
+  const auto kind = static_cast<uint8_t>(
       received_bytes_ > kFrameHeaderBytes ? bytes_of(*frame_)[kFrameHeaderBytes] : 0);
-  const bool has_record = kind == MessageKind::kReplicate || kind == MessageKind::kFetchReply ||
-                          kind == MessageKind::kFetchRangeReply;
+  const bool has_record =
+      kind == kKindOf<Replicate> || kind == kKindOf<FetchReply> || kind == kKindOf<FetchRangeReply>;
   if (id_ == 0 || !has_record || first_part_bytes_ >= kPartBytes) {
     return {};
   }

@@ -378,7 +378,7 @@ TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
   const auto asks = [this](std::string_view nodes) {
     std::string body(8, 'i');
     body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes) + '\0';
-    std::string bytes(1, static_cast<char>(peer::MessageKind::kTreeFetch));
+    std::string bytes(1, static_cast<char>(peer::kKindOf<TreeFetch>));
     const auto size = static_cast<uint32_t>(body.size());
     bytes.append(reinterpret_cast<const char*>(&size), sizeof size);
     bytes += body;
