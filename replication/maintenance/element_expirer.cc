@@ -8,8 +8,6 @@
 #include "replication/atomic/commit/participant.h"
 #include "replication/base/timing.h"
 #include "replication/causal/field_ttl.h"
-#include "replication/types/hash/hash.h"
-#include "replication/types/items.h"
 
 namespace kindred::maintenance {
 

@@ -31,7 +31,6 @@ struct KeyUsage {
 
   uint64_t accessed_ms = 0;               // Unix milliseconds on the cluster clock.
   uint8_t frequency = kInitialFrequency;  // The logarithmic counter that OBJECT FREQ returns.
-
   static void fields(auto& io, auto& self) { io(self.accessed_ms, self.frequency); }
 };
 

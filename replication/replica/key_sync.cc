@@ -227,13 +227,14 @@ void KeySync::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
       run->result.is_damaged) {
     return end(*run, /*ok=*/run->result.is_damaged && run->kind == Kind::kList, now);
   }
-  if (run->kind == Kind::kInvite &&
-      (reply.status == FetchStatus::kOk || reply.status == FetchStatus::kInProgress)) {
-    return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
+  if (reply.status == FetchStatus::kInProgress) {
+    return;
   }
-  if (run->kind == Kind::kInvite ||
-      (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping)) {
+  if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
     return pause(*run, now);
+  }
+  if (run->kind == Kind::kInvite) {
+    return end(*run, /*ok=*/reply.status == FetchStatus::kOk, now);
   }
   core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
   if (run->kind == Kind::kList) {

@@ -190,12 +190,8 @@ void SessionHub::survey_done(ClientToken token, SurveyResult&& result) {
 notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
   notifications::Tally tally;
   switch (query.kind) {
-    case notifications::PollQuery::Kind::kNothing:
-      break;
     case notifications::PollQuery::Kind::kLacksScript:
-      if (!scripts().catalog().is_loaded(query.names[0])) {
-        tally[""] = 1;
-      }
+      tally[""] = scripts().catalog().is_loaded(query.names[0]) ? 0 : 1;
       break;
     case notifications::PollQuery::Kind::kKillScripts:
     case notifications::PollQuery::Kind::kKillFunctions:
@@ -217,8 +213,9 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
           gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.epoch ? 1 : 0;
       tally[notifications::worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
       break;
-    case notifications::PollQuery::Kind::kLargeKeys:
-      break;  // The worker's shard answers it.
+    case notifications::PollQuery::Kind::kNothing:
+    case notifications::PollQuery::Kind::kLargeKeys:  // The worker's shard answers it.
+      break;
   }
   return tally;
 }
