@@ -218,7 +218,7 @@ void KeySync::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
     return;
   }
   run->heard_us = now.mono_us;
-  run->result.bytes += reply.verdicts.size() + reply.record.size();
+  run->result.bytes += reply.verdicts.size() + reply.next_key.size() + reply.record.size();
   if (reply.status == FetchStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
@@ -227,11 +227,14 @@ void KeySync::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
       run->result.is_damaged) {
     return end(*run, /*ok=*/run->result.is_damaged && run->kind == Kind::kList, now);
   }
+  if (reply.status == FetchStatus::kInProgress) {
+    return;
+  }
   if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
     return pause(*run, now);
   }
   if (run->kind == Kind::kInvite) {
-    return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
+    return end(*run, /*ok=*/reply.status == FetchStatus::kOk, now);
   }
   core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
   if (run->kind == Kind::kList) {
@@ -293,8 +296,8 @@ void KeySync::take_listing(Run& run, const DifferenceReply& reply, Now now) {
   result.head.own();
   result.listed = std::exchange(result.head.siblings, {});
   result.counts = reply.status == FetchStatus::kOk;
-  result.is_damaged = reply.verdicts.starts_with('\1');
-  result.next = reply.verdicts.empty() ? "" : reply.verdicts.substr(1);
+  result.is_damaged = reply.has_gaps;
+  result.next = reply.next_key;
   if (reply.rounds.clean < core_.round_marks.required_round(key)) {
     result = {};  // The peer has missed a tombstone cleanup, so its data may have been deleted.
   }
@@ -555,7 +558,7 @@ void KeySync::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
     if (known->second.snapshot) {
       answer(from, message, known->second, now);
     } else if (message.part == DifferenceStep::kInvite) {
-      send_status(from, message, FetchStatus::kBootstrapping);
+      send_status(from, message, FetchStatus::kInProgress);
     }
     return;
   }
@@ -644,12 +647,12 @@ void KeySync::answer_list(NodeId from, const DifferenceFetch& message,
     read.visit = [&listed](Sibling&& element) { listed.siblings.push_back(std::move(element)); };
     all->primary().inspect(&read);
     types::sort_by_dot({listed.siblings.data(), listed.siblings.size()});
-    *page = {(read.gaps.empty() ? '\0' : '\1') + read.next, std::move(listed)};
+    *page = types::DifferencePage{{}, std::move(listed), !read.gaps.empty(), read.next};
   };
   const auto then = [this, page, from, reply, key = KeyHolder(message.key)](bool ok, Now now) {
     served_.erase({from, reply.id});
     // A lost key is left out, or its replicas would keep prompting each other to try again.
-    if (ok && (*page)->verdicts.starts_with('\1') && !core_.store.damage().contains(key.hash())) {
+    if (ok && (*page)->has_gaps && !core_.store.damage().contains(key.hash())) {
       core_.store.damage().report(key.ref(), core::Damage::kPages);
     }
     send_page(from, reply, key.ref(), *page, now);
@@ -693,7 +696,10 @@ void KeySync::send_page(NodeId to, DifferenceReply reply, const KeyRef& key,
     reply.status = FetchStatus::kFailed;
     return core_.ports.send(to, reply);
   }
-  auto send = [this, to, reply, verdicts = page->verdicts](std::string_view record) mutable {
+  reply.has_gaps = page->has_gaps;
+  auto send = [this, to, reply, next_key = page->next_key,
+               verdicts = page->verdicts](std::string_view record) mutable {
+    reply.next_key = next_key;
     reply.verdicts = verdicts;
     reply.record = record;
     core_.ports.send(to, reply);
