@@ -103,8 +103,8 @@ void BackupCoordinator::receive(NodeId from, const StepResult& result, uint64_t 
 
 void BackupCoordinator::end_step(uint64_t now_ms) {
   surveys_.cancel(survey_id_);
-  if (std::string error = step_ == Step::kPrepare ? check_coverage() : ""; !error.empty()) {
-    return fail(std::move(error));
+  if (const Result<> covered = step_ == Step::kPrepare ? check_coverage() : Result<>(); !covered) {
+    return fail(covered.error());
   }
   has_ended_ = step_ == Step::kConfirm;
   if (!has_ended_) {
@@ -146,7 +146,7 @@ bool BackupCoordinator::covers(PartitionIndex partition) const {
          });
 }
 
-std::string BackupCoordinator::check_coverage() const {
+Result<> BackupCoordinator::check_coverage() const {
   for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
     std::string down;
     for (const NodeId owner : cluster_->ring.owners(partition)) {
@@ -155,31 +155,32 @@ std::string BackupCoordinator::check_coverage() const {
       }
     }
     if (!down.empty() && !covers(partition)) {
-      return "acknowledged writes of partition " + std::to_string(partition) +
-             " may exist only on nodes that are down (" + down +
-             "); start those nodes, or remove them with RING REMOVE, and retry";
+      return make_error("acknowledged writes of partition " + std::to_string(partition) +
+                        " may exist only on nodes that are down (" + down +
+                        "); start those nodes, or remove them with RING REMOVE, and retry");
     }
   }
-  return "";
+  return {};
 }
 
-std::string BackupCoordinator::check_progress(NodeId node, const Progress& progress,
-                                              uint64_t now_ms) const {
+Result<> BackupCoordinator::check_progress(NodeId node, const Progress& progress,
+                                           uint64_t now_ms) const {
   if ((step_ <= Step::kResume && !surveys_.is_live(node)) ||
       now_ms > progress.heard_ms + plan_.silence_ms_max(step_)) {
-    return "it stopped answering; check RING STATUS and retry";
+    return make_error("it stopped answering; check RING STATUS and retry");
   }
   const uint64_t waited_ms = now_ms - step_began_ms_;
   if ((step_ == Step::kPause || step_ == Step::kSettle) && waited_ms > plan_.lease_ms) {
-    return "its running scripts and transactions did not finish in " +
-           std::to_string(plan_.lease_ms) +
-           " ms; retry, or raise request-timeout-ms to wait longer";
+    return make_error("its running scripts and transactions did not finish in " +
+                      std::to_string(plan_.lease_ms) +
+                      " ms; retry, or raise request-timeout-ms to wait longer");
   }
   if (step_ == Step::kCapture && waited_ms > kCaptureLeases * plan_.lease_ms) {
-    return "its storage engine took too long to begin a checkpoint; check its disk, or raise "
-           "request-timeout-ms to wait longer";
+    return make_error(
+        "its storage engine took too long to begin a checkpoint; check its disk, or raise "
+        "request-timeout-ms to wait longer");
   }
-  return "";
+  return {};
 }
 
 void BackupCoordinator::tick(uint64_t now_ms) {
@@ -187,9 +188,9 @@ void BackupCoordinator::tick(uint64_t now_ms) {
     return;
   }
   for (const auto& [node, progress] : nodes_) {
-    const std::string error = progress.is_done ? "" : check_progress(node, progress, now_ms);
-    if (!error.empty()) {
-      return fail_at(node, error);
+    const Result<> checked = progress.is_done ? Result<>() : check_progress(node, progress, now_ms);
+    if (!checked) {
+      return fail_at(node, checked.error());
     }
   }
 }
@@ -200,7 +201,7 @@ void BackupCoordinator::fail_at(NodeId node, const std::string& error) {
 
 void BackupCoordinator::fail(std::string error) {
   has_ended_ = true;
-  error_ = std::move(error);
+  result_ = make_error(std::move(error));
   surveys_.cancel(survey_id_);
   // Once one node has confirmed this backup, it may have removed older ones, so this one must stay.
   if (step_ != Step::kConfirm) {
@@ -212,7 +213,7 @@ void BackupCoordinator::fail(std::string error) {
 void BackupParticipant::receive(NodeId from, const Request& request, const survey::Respond& respond,
                                 uint64_t now_ms) {
   const auto refuse = [&](const std::string& error) {
-    respond(codec::encode(StepResult::from_error(error)));
+    respond(codec::encode(StepResult::failure(error)));
   };
   if (request.plan.id != plan_.id || from != coordinator_) {
     if (request.step != Step::kPrepare) {
@@ -298,7 +299,7 @@ void BackupParticipant::tick(uint64_t now_ms) {
 
 void BackupParticipant::give_up(const std::string& error, bool keeps_part) {
   is_active_ = false;
-  result_ = {StepResult::Status::kFailed, error};
+  result_ = StepResult::failure(error);
   steps_.abandon(keeps_part);
   respond_(codec::encode(result_));
 }

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/core/quorum.h"
 #include "replication/membership/cluster.h"
 #include "replication/survey/surveys.h"
@@ -81,10 +82,7 @@ struct StepResult {
   std::string text = {};          // The error or, after kStore, the backup's directory on the node.
   bool is_bootstrapping = false;  // After kPrepare, true if the node may lack data that it owns.
 
-  /// Returns a failure, or a success if `error` is empty.
-  static StepResult from_error(const std::string& error) {
-    return {error.empty() ? Status::kDone : Status::kFailed, error};
-  }
+  static StepResult failure(const std::string& error) { return {Status::kFailed, error}; }
 
   static void fields(auto& io, auto& self) {
     io.choice(self.status, Status::kFailed);
@@ -138,8 +136,8 @@ class BackupCoordinator {
   void tick(uint64_t now_ms);
 
   bool has_ended() const { return has_ended_; }
-  /// Returns why the backup failed, or an empty string.
-  const std::string& error() const { return error_; }
+  /// Call this only after has_ended() has become true.
+  const Result<>& result() const { return result_; }
   const Plan& plan() const { return plan_; }
   /// Returns where a member stored its part, or an empty string if it has none.
   std::string directory_of(NodeId member) const;
@@ -155,11 +153,11 @@ class BackupCoordinator {
   void begin_step(Step step, uint64_t now_ms);
   void end_step(uint64_t now_ms);
   void receive(NodeId from, const StepResult& result, uint64_t now_ms);
-  std::string check_coverage() const;
+  Result<> check_coverage() const;
   bool covers(PartitionIndex partition) const;
   bool covers_writes(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
   size_t count_missing(std::span<const NodeId> replicas) const;
-  std::string check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;
+  Result<> check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;
   void fail_at(NodeId node, const std::string& error);
   void fail(std::string error);
 
@@ -173,7 +171,7 @@ class BackupCoordinator {
   uint64_t step_began_ms_ = 0;
   uint64_t survey_id_ = 0;  // The survey of the current step.
   bool has_ended_ = false;
-  std::string error_;
+  Result<> result_;
 };
 
 /// A node's side of the backup protocol (docs/design/tools.md). It takes part in one backup at a

@@ -80,17 +80,15 @@ void CatalogService::save(catalog::CatalogKind kind,
   tasks_.run_in_background([this, kind, done] {
     // Skip the write if an earlier queued save has already stored this version.
     const uint64_t current = version(kind);
-    std::string error;
-    if (current != saved_versions_[kind]) {
-      const Result<> written = directory_.write(catalog_file(kind), file_contents(kind));
-      error = written ? "" : written.error();
-    }
-    if (error.empty()) {
+    const Result<> saved = current == saved_versions_[kind]
+                               ? Result<>()
+                               : directory_.write(catalog_file(kind), file_contents(kind));
+    if (saved) {
       saved_versions_[kind] = current;
     } else {
-      log_.warning("Could not save the " + catalog_noun(kind) + ": " + error);
+      log_.warning("Could not save the " + catalog_noun(kind) + ": " + saved.error());
     }
-    tasks_.run_on_main(std::bind_front(done, error.empty()));
+    tasks_.run_on_main(std::bind_front(done, saved.has_value()));
   });
 }
 

@@ -66,7 +66,7 @@ bool is_cluster_setting(const RuntimeConfig::Settings::value_type& setting) {
 
 void RuntimeConfig::set(worker::Requester requester, const Settings& settings) {
   if (const Result<> started = try_set(requester, settings); !started) {
-    context_.workers.reply_status(requester, started.error());
+    context_.workers.reply_status(requester, started);
   }
 }
 
@@ -125,7 +125,7 @@ Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Setti
       },
       [this, requester, local](const Result<uint64_t>& epoch) {
         if (!epoch) {
-          return context_.workers.reply_status(requester, epoch.error());
+          return context_.workers.reply_status(requester, make_error(epoch.error()));
         }
         parts_.membership.once_known(*epoch, [this, requester, local] { set(requester, local); });
       });
@@ -157,19 +157,21 @@ void RuntimeConfig::adopt_cluster_settings() {
 
 void RuntimeConfig::rewrite(worker::Requester requester) {
   if (config_->config_file.empty()) {
-    return context_.workers.reply_status(requester,
-                                         "ERR The server is running without a config file");
+    return context_.workers.reply_status(
+        requester, make_error("ERR The server is running without a config file"));
   }
   context_.tasks.run_in_background([this, requester, config = config_] {
-    const Result<> written = rewrite_file(*config);
-    const std::string error = written ? "" : "ERR Rewriting config file: " + written.error();
-    context_.tasks.run_on_main([this, requester, error] {
-      if (error.empty()) {
+    Result<> written = rewrite_file(*config);
+    if (!written) {
+      written = make_error("ERR Rewriting config file: " + written.error());
+    }
+    context_.tasks.run_on_main([this, requester, written] {
+      if (written) {
         context_.log.notice("CONFIG REWRITE executed with success.");
       } else {
-        context_.log.warning("CONFIG REWRITE failed: " + error);
+        context_.log.warning("CONFIG REWRITE failed: " + written.error());
       }
-      context_.workers.reply_status(requester, error);
+      context_.workers.reply_status(requester, written);
     });
   });
 }
@@ -262,8 +264,7 @@ void RuntimeConfig::record_durability(worker::Requester requester, Settings sett
         set(requester, wanted);
         return;
       }
-      context_.workers.reply_status(requester,
-                                    refuse_setting("durability", written.error()).error());
+      context_.workers.reply_status(requester, refuse_setting("durability", written.error()));
     });
   });
 }
@@ -286,13 +287,13 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings,
   parts_.notifications.set_config(*config_, sets_events);
   if (!sets_events) {
     return context_.workers.after_queued_jobs(
-        [this, requester] { context_.workers.reply_status(requester, ""); });
+        [this, requester] { context_.workers.reply_status(requester, {}); });
   }
   // This setting applies to the whole cluster. Reply only after an empty query has made a round
   // trip to every node, because the nodes have then received the new value too.
   parts_.notifications.poll(notifications::PollQuery{},
                             [this, requester](const notifications::Tally&, bool) {
-                              context_.workers.reply_status(requester, "");
+                              context_.workers.reply_status(requester, {});
                             });
 }
 

@@ -21,12 +21,16 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
   });
 }
 
-void WorkerService::save(ClientToken token, bool in_background) {
-  on_main([=, this] {
-    node_.checkpoints.save(in_background, [this, token](const std::string& error) {
-      workers_.reply_status(requester(token), error);
-    });
-  });
+void WorkerService::backup(ClientToken token, session::BackupRequest request) {
+  const auto answer = [this, token](const Result<Backups::Summaries>& backups) {
+    if (!backups) {
+      return status_reply(token)(make_error("ERR the backup failed: " + backups.error()));
+    }
+    session::RingMetrics result;
+    result.backups = *backups;
+    metrics_reply(token)(std::move(result));
+  };
+  on_main([=, this] { node_.backups.begin(request.name, answer); });
 }
 
 std::vector<std::pair<std::string, std::string>> WorkerService::config_get(
@@ -63,14 +67,15 @@ void WorkerService::run_in_background(ClientToken token, std::function<void()> j
 }
 
 std::function<void(const Result<>&)> WorkerService::status_reply(ClientToken token) {
-  return [this, token](const Result<>& result) {
-    workers_.reply_status(requester(token), result ? "" : result.error());
-  };
+  return [this, token](const Result<>& result) { workers_.reply_status(requester(token), result); };
 }
 
 std::function<void(const Result<uint64_t>&)> WorkerService::number_reply(ClientToken token) {
   return [this, token](const Result<uint64_t>& number) {
-    workers_.reply_number(requester(token), number ? "" : number.error(), number.value_or(0));
+    if (!number) {
+      return workers_.reply_status(requester(token), make_error(number.error()));
+    }
+    workers_.reply(requester(token), &session::SessionHub::number_done, *number);
   };
 }
 

@@ -89,13 +89,13 @@ class WorkerService final : public session::NodeService {
   void undrain(ClientToken token) override {
     on_main([=, this] {
       node_.health.undrain();
-      workers_.reply_status(requester(token), "");
+      workers_.reply_status(requester(token), {});
     });
   }
   void clear_gossip(ClientToken token) override {
     on_main([=, this] {
       node_.membership.clear_gossip();
-      workers_.reply_status(requester(token), "");
+      workers_.reply_status(requester(token), {});
     });
   }
   void change_ring(ClientToken token, membership::RingChange request) override {
@@ -110,10 +110,10 @@ class WorkerService final : public session::NodeService {
   void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override {
     on_main([=, this] { node_.keyspaces.change_keyspaces(request, number_reply(token)); });
   }
-  void backup(ClientToken token, session::BackupRequest request) override {
-    on_main([=, this] { node_.backups.begin(request.name, metrics_reply(token)); });
+  void backup(ClientToken token, session::BackupRequest request) override;
+  void save(ClientToken token, bool in_background) override {
+    on_main([=, this] { node_.checkpoints.save(in_background, status_reply(token)); });
   }
-  void save(ClientToken token, bool in_background) override;
   uint64_t last_save_s() override {
     return worker_.state().shared.last_save_s.load(std::memory_order_relaxed);
   }

@@ -173,8 +173,8 @@ void SessionHub::text_done(ClientToken token, std::string&& text) {
   dispatch_to_task(token, &Task::text_done, text);
 }
 
-void SessionHub::status_done(ClientToken token, std::string&& error) {
-  dispatch_to_task(token, &Task::status_done, error);
+void SessionHub::status_done(ClientToken token, Result<>&& status) {
+  dispatch_to_task(token, &Task::status_done, status);
 }
 
 void SessionHub::ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "server/access/access_log.h"
 #include "server/access/users.h"
 #include "server/load/hot_keys.h"
@@ -113,7 +114,7 @@ class SessionHub final {
   void number_done(ClientToken token, uint64_t number);
   void keys_done(ClientToken token, std::vector<std::string>&& keys);
   void text_done(ClientToken token, std::string&& text);
-  void status_done(ClientToken token, std::string&& error);
+  void status_done(ClientToken token, Result<>&& status);
   void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot);
   void survey_done(ClientToken token, SurveyResult&& result);
   /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "replication/base/result.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 
@@ -36,7 +37,7 @@ class Task {
   virtual void number_done(Call&, uint64_t /*number*/) { fail_unexpected_response(); }
   virtual void keys_done(Call&, std::vector<std::string>& /*keys*/) { fail_unexpected_response(); }
   virtual void text_done(Call&, std::string& /*text*/) { fail_unexpected_response(); }
-  virtual void status_done(Call&, std::string& /*error*/) { fail_unexpected_response(); }
+  virtual void status_done(Call&, Result<>&) { fail_unexpected_response(); }
   virtual void ring_metrics_done(Call&, RingMetrics&) { fail_unexpected_response(); }
   virtual void survey_done(Call&, SurveyResult&) { fail_unexpected_response(); }
 

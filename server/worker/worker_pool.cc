@@ -75,15 +75,8 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
       done);
 }
 
-void WorkerPool::reply_status(Requester requester, std::string_view error) {
-  reply(requester, &session::SessionHub::status_done, std::string(error));
-}
-
-void WorkerPool::reply_number(Requester requester, std::string_view error, uint64_t number) {
-  if (!error.empty()) {
-    return reply_status(requester, error);
-  }
-  reply(requester, &session::SessionHub::number_done, number);
+void WorkerPool::reply_status(Requester requester, Result<> status) {
+  reply(requester, &session::SessionHub::status_done, std::move(status));
 }
 
 }  // namespace kindred::worker

@@ -2,11 +2,11 @@
 
 #include <functional>
 #include <memory>
-#include <string_view>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "server/io/cpu_clock.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/worker.h"
@@ -79,10 +79,7 @@ class WorkerPool {
     });
   }
 
-  /// Replies with `error`, or with success if `error` is empty.
-  void reply_status(Requester requester, std::string_view error);
-  /// Replies with `error`, or with `number` if `error` is empty.
-  void reply_number(Requester requester, std::string_view error, uint64_t number);
+  void reply_status(Requester requester, Result<> status);
 
  private:
   std::vector<io::Loop> loops_;

@@ -46,8 +46,10 @@ class BackupScenario : public TransactionCluster {
           test.backup_[key].own();
         }
       }
-      done(snapshot::StepResult::from_error(
-          step == Step::kResume && !own.resume_procedures() ? "disturbed" : ""));
+      if (step == Step::kResume && !own.resume_procedures()) {
+        return done(snapshot::StepResult::failure("disturbed"));
+      }
+      done({snapshot::StepResult::Status::kDone});
     }
     void abandon(bool /*keeps_part*/) override { test.shard(id).resume_procedures(); }
 
@@ -106,7 +108,11 @@ class BackupScenario : public TransactionCluster {
     };
     return run_until(has_ended, limit_ms);
   }
-  std::string finish() { return advance(60'000) ? coordinator_->error() : "it did not end"; }
+  /// Returns the error, or an empty string on success.
+  std::string finish() {
+    const Result<> result = advance(60'000) ? coordinator_->result() : make_error("it did not end");
+    return result ? "" : result.error();
+  }
   void expect_whole_transactions() {
     EXPECT_EQ(finish(), "");
     EXPECT_NE(shown(backup_[0]), "nil");

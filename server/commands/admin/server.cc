@@ -312,9 +312,6 @@ bool is_valid_backup_name(std::string_view name) {
 
 /// Replies with one entry for each member of the cluster.
 void render_backups(Call& call, session::RingMetrics& metrics) {
-  if (!metrics.backup_error.empty()) {
-    return call.error("ERR the backup failed: " + metrics.backup_error);
-  }
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.backups.size());
   for (const session::BackupSummary& backup : metrics.backups) {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "replication/base/function_ref.h"
+#include "replication/base/result.h"
 #include "server/commands/common/key_wait.h"
 #include "server/session/call.h"
 
@@ -79,11 +80,8 @@ class [[nodiscard]] Async {
   Handle handle_;
 };
 
-/// The response to a NodeService request that has failed, or that has no result.
-struct NodeStatus {
-  std::string error;  // Empty on success.
-};
-using NodeResponse = std::variant<NodeStatus, uint64_t, std::string, std::vector<std::string>,
+/// The response to a NodeService request. It is a Result if the request has failed or has no value.
+using NodeResponse = std::variant<Result<>, uint64_t, std::string, std::vector<std::string>,
                                   ScanPage, session::RingMetrics, session::SurveyResult>;
 /// Calls one asynchronous method of NodeService with the given token.
 using NodeRequest = FunctionRef<void(session::NodeService& service, ClientToken token)>;
@@ -155,7 +153,7 @@ class AsyncTask final : public session::Task {
 
  private:
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
-  void status_done(Call& call, std::string& error) override { respond(call, NodeStatus{error}); }
+  void status_done(Call& call, Result<>& status) override { respond(call, std::move(status)); }
   void number_done(Call& call, uint64_t number) override { respond(call, number); }
   void text_done(Call& call, std::string& text) override { respond(call, std::move(text)); }
   void keys_done(Call& call, std::vector<std::string>& keys) override {

@@ -14,12 +14,12 @@ Async<> await_response(Call& call, const ServiceRequest& request,
   }
 }
 
-/// Replies with `render` if the response is a `Result`, and with `success` if it is not.
-template <typename Result>
-void request_result(Call& call, ServiceRequest request, ResultRenderer<Result> render,
+/// Replies with `render` if the response is an `Answer`, and with `success` if it is not.
+template <typename Answer>
+void request_result(Call& call, ServiceRequest request, ResultRenderer<Answer> render,
                     const char* success = "OK") {
   const ResultRenderer<NodeResponse> reply = [render, success](Call& later, NodeResponse& given) {
-    Result* const result = std::get_if<Result>(&given);
+    Answer* const result = std::get_if<Answer>(&given);
     (result != nullptr && render) ? render(later, *result) : later.reply().simple_string(success);
   };
   start_async(call, [ask = std::move(request), reply](Call& lasting) {
@@ -30,7 +30,7 @@ void request_result(Call& call, ServiceRequest request, ResultRenderer<Result> r
 }  // namespace
 
 void request_status(Call& call, ServiceRequest request, const char* success) {
-  request_result<NodeStatus>(call, std::move(request), nullptr, success);
+  request_result<Result<>>(call, std::move(request), nullptr, success);
 }
 
 void request_number(Call& call, ServiceRequest request, bool returns_number) {
@@ -80,11 +80,11 @@ void update_workers(Call& call, std::function<void(session::SessionHub& hub)> up
 }
 
 bool node_failed(Call& call, const NodeResponse& response) {
-  const NodeStatus* const status = std::get_if<NodeStatus>(&response);
-  if (status == nullptr || status->error.empty()) {
+  const Result<>* const status = std::get_if<Result<>>(&response);
+  if (status == nullptr || status->has_value()) {
     return false;
   }
-  call.error(status->error);
+  call.error(status->error());
   return true;
 }
 

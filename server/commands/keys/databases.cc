@@ -316,11 +316,11 @@ Async<> dbsize(Call& call) {
   while (!gateway.layout().is_being_migrated(call.session().database())) {
     const uint64_t placement = gateway.layout().placement();
     const NodeResponse response = co_await ask_node(call, count_keys);
-    if (const NodeStatus* const status = std::get_if<NodeStatus>(&response)) {
-      if (status->error.starts_with("LOADING")) {
+    if (const Result<>* const status = std::get_if<Result<>>(&response)) {
+      if (status->error().starts_with("LOADING")) {
         break;
       }
-      co_return call.error(status->error);
+      co_return call.error(status->error());
     }
     if (gateway.layout().placement() == placement) {
       const uint64_t counted = std::get<uint64_t>(response);

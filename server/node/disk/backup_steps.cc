@@ -81,11 +81,11 @@ std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& pl
 
 void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
   if (const Result<> supported = checkpoints_.check_supported(); !supported) {
-    return done(snapshot::StepResult::from_error(supported.error() +
-                                                 "; export the data with kindred-ctl export"));
+    return done(snapshot::StepResult::failure(supported.error() +
+                                              "; export the data with kindred-ctl export"));
   }
   if (!context_.state.is_ready || context_.state.is_stopping) {
-    return done(snapshot::StepResult::from_error("it is starting or stopping; retry afterwards"));
+    return done(snapshot::StepResult::failure("it is starting or stopping; retry afterwards"));
   }
   job_ = make_job(plan);
   const auto task = [job = job_, &engine = *storage_.engines().front()] {
@@ -94,9 +94,11 @@ void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
                        : make_error(status.text() + "; check its disk and retry");
   };
   checkpoints_.run(task, [this, done](const Result<>& prepared) {
-    auto result = snapshot::StepResult::from_error(prepared ? "" : prepared.error());
-    result.is_bootstrapping = !context_.workers.all_replicas_bootstrapped();
-    done(result);
+    if (!prepared) {
+      return done(snapshot::StepResult::failure(prepared.error()));
+    }
+    done({.status = snapshot::StepResult::Status::kDone,
+          .is_bootstrapping = !context_.workers.all_replicas_bootstrapped()});
   });
 }
 
@@ -130,7 +132,7 @@ void BackupSteps::resume(const Done& done) {
   poll_shards(&shard::Shard::resume_procedures, [done](const snapshot::StepResult& result) {
     done(result.status == snapshot::StepResult::Status::kDone
              ? result
-             : snapshot::StepResult::from_error(
+             : snapshot::StepResult::failure(
                    "its disk rejected writes, or a member that was down returned; check RING "
                    "STATUS and the node's log, and retry"));
   });
@@ -142,7 +144,7 @@ void BackupSteps::store(const Done& done) {
   }
   const auto report = [done, path = job_->writer.path()](const Result<>& stored) {
     done(stored ? snapshot::StepResult{snapshot::StepResult::Status::kDone, path}
-                : snapshot::StepResult::from_error(stored.error() + kDiskAdvice));
+                : snapshot::StepResult::failure(stored.error() + kDiskAdvice));
   };
   if (!*job_->checkpointed) {
     return report(*job_->checkpointed);
@@ -155,7 +157,7 @@ void BackupSteps::confirm(const snapshot::Plan& plan, const Done& done) {
   const std::shared_ptr<Job> job = std::exchange(job_, nullptr);
   const auto then = [this, job, plan, done](const Result<>& confirmed) {
     if (!confirmed) {
-      return done(snapshot::StepResult::from_error(confirmed.error() + kDiskAdvice));
+      return done(snapshot::StepResult::failure(confirmed.error() + kDiskAdvice));
     }
     std::vector<NodeId> members;
     const auto cluster = channel_.cluster_config();

@@ -50,10 +50,8 @@ uint64_t Backups::cluster_ms() const {
 
 void Backups::begin(const std::string& name, Done done) {
   if (is_running()) {
-    session::RingMetrics result;
-    result.backup_error =
-        "another backup is in progress; retry when backup_in_progress in INFO is 0";
-    return done(std::move(result));
+    return done(
+        make_error("another backup is in progress; retry when backup_in_progress in INFO is 0"));
   }
   const config::Config& config = *context_.config;
   const uint64_t now_ms = cluster_ms();
@@ -96,7 +94,9 @@ void Backups::tick() {
 
 void Backups::after_event() {
   if (coordinator_ && coordinator_->has_ended()) {
-    finish();
+    const Result<Summaries> result = conclude();
+    coordinator_.reset();
+    std::exchange(done_, nullptr)(result);
   }
   if (!is_running()) {
     tick_timer_.stop();
@@ -105,23 +105,22 @@ void Backups::after_event() {
   }
 }
 
-void Backups::finish() {
-  session::RingMetrics result;
-  result.backup_error = coordinator_->error();
-  if (!result.backup_error.empty()) {
+/// Returns the result of the backup that has ended, and records it if it is a failure.
+Result<Backups::Summaries> Backups::conclude() {
+  if (const Result<>& result = coordinator_->result(); !result) {
     ++failures_;
-    last_error_ = result.backup_error;
+    last_error_ = result.error();
     success_before_error_ms_ = schedule_.history().success_ms;
-    context_.log.warning("Backup '" + coordinator_->plan().name +
-                         "' failed: " + result.backup_error);
+    context_.log.warning("Backup '" + coordinator_->plan().name + "' failed: " + last_error_);
+    return make_error(last_error_);
   }
   const auto cluster = channel_.cluster_config();
   const bool is_partial = snapshot::is_partial(*cluster, coordinator_->plan().participants);
+  Summaries summaries;
   for (const membership::Member& member : cluster->members) {
-    result.backups.push_back({member.name, coordinator_->directory_of(member.id), is_partial});
+    summaries.push_back({member.name, coordinator_->directory_of(member.id), is_partial});
   }
-  coordinator_.reset();
-  std::exchange(done_, nullptr)(std::move(result));
+  return summaries;
 }
 
 void Backups::check_schedule() {
@@ -139,7 +138,7 @@ void Backups::check_schedule() {
       std::ranges::count_if(peers, [this](NodeId peer) { return peer < channel_.self_id(); }));
   if (++schedule_checks_ > kHistoryExchangesMin && !is_running() &&
       schedule_.should_start(interval_ms, rank, cluster_ms())) {
-    begin("", [](session::RingMetrics&&) {});
+    begin("", [](const Result<Summaries>&) {});
   }
 }
 

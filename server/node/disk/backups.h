@@ -3,6 +3,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "replication/snapshot/backup.h"
 #include "server/metrics/metrics.h"
@@ -15,8 +16,8 @@ namespace kindred::node {
 /// to the node's clock, peers and disk. Use it on the main thread.
 class Backups {
  public:
-  /// Receives RingMetrics::backup_error, or one result per member in RingMetrics::backups.
-  using Done = std::function<void(session::RingMetrics&&)>;
+  using Summaries = std::vector<session::BackupSummary>;  // One for each member.
+  using Done = std::function<void(const Result<Summaries>&)>;
 
   Backups(const NodeContext& context, const StorageLifecycle& storage, Checkpoints& checkpoints,
           PeerChannel& channel);
@@ -43,7 +44,7 @@ class Backups {
   void receive(NodeId from, const survey::Request& request, const survey::Respond& respond);
   void tick();
   void after_event();
-  void finish();
+  Result<Summaries> conclude();
   void check_schedule();
   void merge_history(NodeId from, const snapshot::History& history);
   void load_history();

@@ -79,16 +79,16 @@ Result<> Checkpoints::check_supported() const {
   return {};
 }
 
-void Checkpoints::save(bool in_background, const std::function<void(const std::string&)>& answer) {
+void Checkpoints::save(bool in_background, const Done& answer) {
   if (saves_.begun_us != 0) {
-    return answer("ERR Background save already in progress");
+    return answer(make_error("ERR Background save already in progress"));
   }
   if (const Result<> supported = check_supported(); !supported) {
-    return answer("ERR " + supported.error());
+    return answer(make_error("ERR " + supported.error()));
   }
   saves_.begun_us = io::Loop::mono_us();
   if (in_background) {
-    answer("");
+    answer({});
   }
   const std::string target =
       std::filesystem::absolute(storage_.directory().path_of(kSavesDirectory)).string() + "/" +
@@ -97,7 +97,7 @@ void Checkpoints::save(bool in_background, const std::function<void(const std::s
   create(target, [this, answer, in_background, target](const Result<>& saved) {
     save_done(target, saved);
     if (!in_background) {
-      answer(saved ? "" : "ERR " + saved.error());
+      answer(saved ? saved : make_error("ERR " + saved.error()));
     }
   });
 }

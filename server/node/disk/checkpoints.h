@@ -59,9 +59,9 @@ class Checkpoints {
   void run_or_warn(const std::string& action, std::function<Result<>()> task);
   /// Calls `done` on the main thread when the tasks that are now queued have finished.
   void after_queued_tasks(std::function<void()> done);
-  /// Implements SAVE and BGSAVE, which keep only their latest checkpoint. `answer` receives an
-  /// error reply, or an empty string.
-  void save(bool in_background, const std::function<void(const std::string&)>& answer);
+  /// Implements SAVE and BGSAVE, which keep only their latest checkpoint. The error that
+  /// `answer` may receive is an error reply.
+  void save(bool in_background, const Done& answer);
   const metrics::SaveMetrics& metrics() const { return saves_; }
 
  private:

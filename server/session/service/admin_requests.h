@@ -65,7 +65,6 @@ struct RingMetrics {
   std::vector<TransferSummary> transfers;
   std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
   std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
-  std::string backup_error;            // Why RING BACKUP failed, or empty.
   uint64_t copies = 0;                 // The number of partition replicas on this node.
   uint64_t data_bytes = 0;             // The total size of those replicas.
 };

@@ -51,8 +51,7 @@ struct BackupRequest {
 ///
 /// All calls are made on the worker's event loop thread. Every asynchronous call completes exactly
 /// once at the worker's SessionHub with the given token, possibly before the call returns.
-/// status_done() receives an empty string on success, and otherwise an error reply without the
-/// leading '-'.
+/// The error that status_done() may receive is an error reply without the leading '-'.
 class NodeService {
  public:
   virtual ~NodeService() = default;
@@ -106,7 +105,7 @@ class NodeService {
   /// the number of keyspaces removed. Errors go to status_done().
   virtual void change_keyspaces(ClientToken token, KeyspaceRequest request) = 0;
   /// Backs up all acknowledged writes, on every member or only on this node. There is no timeout.
-  /// Completes with ring_metrics_done().
+  /// Completes with ring_metrics_done(). Errors go to status_done().
   virtual void backup(ClientToken token, BackupRequest request) = 0;
   /// Replaces this node's checkpoint with a new one. status_done() is called when the checkpoint is
   /// complete or, with `in_background`, as soon as it has started.

@@ -75,8 +75,9 @@ TEST(SaveTest, AnswersAsRedisDoes) {
   for (size_t i = 0; i < 3; ++i) {
     ASSERT_EQ(saves.size(), i + 1);
     EXPECT_EQ(saves[i].second, i > 0) << "in the background";
-    worker.service().client().status_done(saves[i].first,
-                                          i == 2 ? "ERR Background save already in progress" : "");
+    worker.service().client().status_done(
+        saves[i].first,
+        i == 2 ? make_error("ERR Background save already in progress") : Result<>());
     worker.hub().resume();
   }
   EXPECT_EQ(sent(session),

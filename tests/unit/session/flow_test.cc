@@ -262,7 +262,7 @@ TEST_F(FlowTest, GlobalCommandsWaitForEarlierOnes) {
 TEST_F(FlowTest, GlobalWritesBlockLaterCommands) {
   receive(session_, line("FLUSHALL") + line("SET a 1"));
   EXPECT_EQ(asked(), 0U) << "the flush would take what is written beside it";
-  worker_.hub().status_done(service().other_tokens().at(0), "");
+  worker_.hub().status_done(service().other_tokens().at(0), {});
   resume();
   ASSERT_EQ(asked(), 1U);
   service().answer(0);

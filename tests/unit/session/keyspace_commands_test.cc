@@ -36,7 +36,7 @@ TEST_F(KeyspaceCommandsTest, DelAnswersHowManyThereWere) {
 
 TEST_F(KeyspaceCommandsTest, NodeErrorsAreRelayed) {
   receive(session_, line("KEYSPACE SET a* RESOLVER other"));
-  worker_.service().client().status_done(requests()[0].first, "ERR no such resolver");
+  worker_.service().client().status_done(requests()[0].first, make_error("ERR no such resolver"));
   EXPECT_EQ(sent(session_), "-ERR no such resolver\r\n");
 }
 

@@ -289,7 +289,7 @@ void OkService::change_users(ClientToken token, access::UserChange change) {
   const Result<uint64_t> count =
       has_file ? make_error(std::string(access::kNoAclFile)) : access::apply_change(change, *users);
   if (!count) {
-    hub_.status_done(token, std::string(count.error()));
+    hub_.status_done(token, make_error(count.error()));
     return;
   }
   hub_.set_users(std::move(users));
@@ -303,8 +303,9 @@ void OkService::config_set(ClientToken token,
       return known.first == setting.first;
     });
     if (found == directives_.end()) {
-      hub_.status_done(token, "ERR Unknown option or number of arguments for CONFIG SET - '" +
-                                  setting.first + "'");
+      hub_.status_done(token,
+                       make_error("ERR Unknown option or number of arguments for CONFIG SET - '" +
+                                  setting.first + "'"));
       return;
     }
     found->second = setting.second;

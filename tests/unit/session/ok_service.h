@@ -52,12 +52,13 @@ class OkService final : public session::NodeService {
   void flush(ClientToken token, DatabaseSet databases) override;
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
-  void drain(ClientToken token, bool) override { hub_.status_done(token, ""); }
-  void undrain(ClientToken token) override { hub_.status_done(token, ""); }
-  void can_stop(ClientToken token, std::string) override { hub_.status_done(token, ""); }
-  void clear_gossip(ClientToken token) override { hub_.status_done(token, ""); }
+  void drain(ClientToken token, bool) override { hub_.status_done(token, {}); }
+  void undrain(ClientToken token) override { hub_.status_done(token, {}); }
+  void can_stop(ClientToken token, std::string) override { hub_.status_done(token, {}); }
+  void clear_gossip(ClientToken token) override { hub_.status_done(token, {}); }
   void change_ring(ClientToken token, membership::RingChange) override {
-    hub_.status_done(token, "ERR this standalone test server does not support ring changes");
+    hub_.status_done(token,
+                     make_error("ERR this standalone test server does not support ring changes"));
   }
   void ring_metrics(ClientToken token) override { hub_.ring_metrics_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
@@ -68,17 +69,18 @@ class OkService final : public session::NodeService {
   }
   void save(ClientToken token, bool) override {
     last_save_s_ = now_ms_ / 1000;
-    hub_.status_done(token, "");
+    hub_.status_done(token, {});
   }
   uint64_t last_save_s() override { return last_save_s_; }
   void change_users(ClientToken token, access::UserChange change) override;
   void change_keyspaces(ClientToken token, session::KeyspaceRequest) override {
-    hub_.status_done(token, "ERR this standalone test server does not support keyspaces");
+    hub_.status_done(token,
+                     make_error("ERR this standalone test server does not support keyspaces"));
   }
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
   void rewrite_config(ClientToken token) override {
-    hub_.status_done(token, "ERR The server is running without a config file");
+    hub_.status_done(token, make_error("ERR The server is running without a config file"));
   }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
@@ -90,7 +92,7 @@ class OkService final : public session::NodeService {
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
   void replicate_libraries(ClientToken token,
                            std::shared_ptr<const catalog::CatalogUpdate>) override {
-    hub_.status_done(token, "");
+    hub_.status_done(token, {});
   }
   void shut_down() override { stopped_ = true; }
 

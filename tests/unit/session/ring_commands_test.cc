@@ -176,7 +176,7 @@ TEST_F(RingChangesTest, ForceAndNowMayComeInAnyOrderAfterTheNodes) {
   receive(session_, line("RING REMOVE node-2 node-3 NOW FORCE"));
   EXPECT_EQ(asked().action, membership::RingChange::Action::kRecover);
   EXPECT_EQ(asked().lost, (std::vector<std::string>{"node-2", "node-3"}));
-  worker_.service().client().status_done(token(), "NOMAJORITY 1 of 3 members answered");
+  worker_.service().client().status_done(token(), make_error("NOMAJORITY 1 of 3 members answered"));
   EXPECT_EQ(sent(session_), "-NOMAJORITY 1 of 3 members answered\r\n");
 }
 
