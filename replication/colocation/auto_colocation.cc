@@ -328,10 +328,10 @@ void AutoColocation::colocate_small(const membership::ClusterConfig& cluster, ui
 }
 
 void AutoColocation::propose(Colocations wanted) {
-  ports_.colocate(std::move(wanted), [this](std::string_view error) {
+  ports_.colocate(std::move(wanted), [this](const Result<>& begun) {
     resume_at_ms_ = std::max(resume_at_ms_, now_ms_ + kPauseMsMin);
-    if (!error.empty() && error != membership::kKeyMigrationUnderWay) {
-      ports_.log_notice("Automatic colocation will try again later: " + std::string(error));
+    if (!begun && begun.error() != membership::kKeyMigrationUnderWay) {
+      ports_.log_notice("Automatic colocation will try again later: " + begun.error());
     }
   });
 }

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/core/quorum.h"
 #include "replication/core/replicas/local_replicas.h"
 #include "replication/membership/cluster.h"
@@ -45,7 +46,7 @@ class AutoColocationPorts {
   virtual void find_large_keys(uint64_t bytes_min, std::function<void(LargeKeys)> done) = 0;
   virtual void scan(const ScanRequest& request, std::function<void(ScanPage)> done) = 0;
   /// See MigrationDriver::colocate().
-  virtual void colocate(Colocations wanted, std::function<void(std::string_view error)> done) = 0;
+  virtual void colocate(Colocations wanted, std::function<void(const Result<>&)> done) = 0;
   virtual void log_notice(std::string_view text) = 0;
 };
 

@@ -20,7 +20,7 @@ constexpr uint64_t kWarningIntervalMs = 10'000;
 /// a member that has already answered.
 constexpr unsigned kQuietPasses = 2;
 
-constexpr std::string_view kNotQuiet =
+constexpr char kNotQuiet[] =
     "TRYAGAIN keys cannot be moved while a member is down, has writes to deliver to another "
     "member, or is still erasing keys after FLUSHDB, FLUSHALL or an earlier move; nothing was "
     "changed; retry when RING MEMBERS shows all members up and RING HINTS is empty";
@@ -31,19 +31,17 @@ bool is_quiet(const MembersState& members) {
 
 }  // namespace
 
-void MigrationDriver::begin(Keyspaces wanted, std::function<void(std::string_view error)> done,
-                            uint64_t now_ms) {
+void MigrationDriver::begin(Keyspaces wanted, Done done, uint64_t now_ms) {
   if (!is_idle()) {
-    return done(membership::kKeyMigrationUnderWay);
+    return done(make_error(membership::kKeyMigrationUnderWay));
   }
   request_ = {ports_.cluster_config()->keyspaces, std::move(wanted), std::move(done),
               now_ms + kQuietWaitMs};
 }
 
-void MigrationDriver::colocate(Colocations wanted, std::function<void(std::string_view error)> done,
-                               uint64_t now_ms) {
+void MigrationDriver::colocate(Colocations wanted, Done done, uint64_t now_ms) {
   if (!is_idle()) {
-    return done(membership::kKeyMigrationUnderWay);
+    return done(make_error(membership::kKeyMigrationUnderWay));
   }
   begin(ports_.cluster_config()->keyspaces, std::move(done), now_ms);
   request_->colocations = std::move(wanted);
@@ -64,7 +62,7 @@ void MigrationDriver::tick(uint64_t now_ms) {
     return;
   }
   if (request_ && request_->colocations && key_migration.is_under_way()) {
-    answer(membership::kKeyMigrationUnderWay);
+    answer(make_error(membership::kKeyMigrationUnderWay));
   }
   if (!key_migration.is_under_way()) {
     if (request_) {
@@ -91,7 +89,7 @@ void MigrationDriver::start_when_quiet() {
   const Stamp swept = ports_.cluster_config()->flush_stamp;
   ask_members([this, swept](const MembersState& members) {
     if (!is_quiet(members) || members.any_sweeps) {
-      return now_ms_ >= request_->deadline_ms ? answer(kNotQuiet) : void();
+      return now_ms_ >= request_->deadline_ms ? answer(make_error(kNotQuiet)) : void();
     }
     is_waiting_ = true;
     ports_.edit_cluster_config(
@@ -108,7 +106,7 @@ void MigrationDriver::start_when_quiet() {
           is_waiting_ = false;
           request_->has_begun = true;
           if (!epoch || request_->colocations) {
-            answer(epoch ? "" : epoch.error());
+            answer(epoch ? Result<>() : make_error(epoch.error()));
           }
         });
   });
@@ -151,7 +149,7 @@ void MigrationDriver::migrate(const membership::KeyMigration& key_migration) {
 /// anyway.
 void MigrationDriver::answer_when_swept() {
   if (ports_.cluster_config()->keyspaces == request_->before) {
-    return answer(kNotQuiet);
+    return answer(make_error(kNotQuiet));
   }
   ask_members([this](const MembersState& members) {
     if ((!members.any_behind && !members.any_sweeps) || now_ms_ >= request_->deadline_ms) {
@@ -189,8 +187,8 @@ void MigrationDriver::warn(std::string_view text) {
   }
 }
 
-void MigrationDriver::answer(std::string_view error) {
-  std::exchange(request_, std::nullopt)->done(error);
+void MigrationDriver::answer(const Result<>& result) {
+  std::exchange(request_, std::nullopt)->done(result);
 }
 
 }  // namespace kindred::colocation

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "replication/membership/changes/change.h"
 #include "replication/membership/cluster.h"
 
@@ -43,18 +44,19 @@ class MigrationDriverPorts {
 /// instance, so another node takes over if the initiator fails. This class is not thread-safe.
 class MigrationDriver {
  public:
+  using Done = std::function<void(const Result<>&)>;
+
   static constexpr uint64_t kTickMs = 10;
 
   /// `ports` must outlive this object.
   MigrationDriver(NodeId self, MigrationDriverPorts& ports) : self_(self), ports_(ports) {}
 
-  /// Changes the keyspaces to `wanted`. `done` receives an empty string once all keys have been
-  /// migrated, or an error reply without the leading '-'.
-  void begin(Keyspaces wanted, std::function<void(std::string_view error)> done, uint64_t now_ms);
+  /// Changes the keyspaces to `wanted`. `done` is called once all keys have been migrated, or with
+  /// an error reply without the leading '-'.
+  void begin(Keyspaces wanted, Done done, uint64_t now_ms);
   /// Changes the automatic rules to `wanted`. `done` is called as above, but as soon as the
   /// migration has begun. It may still be abandoned then.
-  void colocate(Colocations wanted, std::function<void(std::string_view error)> done,
-                uint64_t now_ms);
+  void colocate(Colocations wanted, Done done, uint64_t now_ms);
   /// Advances the migration. Call this every kTickMs unless is_idle() is true. Check is_idle()
   /// again after each new cluster configuration, because another node may have started a migration.
   void tick(uint64_t now_ms);
@@ -64,7 +66,7 @@ class MigrationDriver {
   struct Request {
     Keyspaces before;
     Keyspaces wanted;
-    std::function<void(std::string_view)> done;
+    Done done;
     uint64_t deadline_ms = 0;
     bool has_begun = false;
     /// Set by colocate(). The rules are derived from those of this ClusterConfig::placement().
@@ -79,7 +81,7 @@ class MigrationDriver {
   void ask_members(std::function<void(const MembersState&)> done);
   void enter_phase(Result<> (*edit)(uint64_t, membership::ClusterConfig*), uint64_t since_epoch);
   void warn(std::string_view text);
-  void answer(std::string_view error);
+  void answer(const Result<>& result);
 
   const NodeId self_;
   MigrationDriverPorts& ports_;

@@ -60,7 +60,7 @@ class RoutedCluster {
   void want(NodeId at, std::optional<uint8_t> together, std::optional<std::string>* answer) {
     nodes_[at - 1].regrouper.begin(
         {{.pattern = "q:*", .together = together}},
-        [answer](std::string_view error) { *answer = error; }, now_ms());
+        [answer](const Result<>& result) { *answer = result ? "" : result.error(); }, now_ms());
   }
   /// Makes all nodes report contention on `patterns` from now on.
   void contend(colocation::Patterns patterns) { contended_ = {std::move(patterns)}; }
@@ -185,7 +185,7 @@ class RoutedCluster {
     void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override {
       router.migrator().scan(request, std::move(done));
     }
-    void colocate(Colocations wanted, std::function<void(std::string_view)> done) override {
+    void colocate(Colocations wanted, colocation::MigrationDriver::Done done) override {
       regrouper.colocate(std::move(wanted), std::move(done), cluster.now_ms());
     }
 

@@ -57,8 +57,8 @@ void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, 
   if (*count && KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
     migration_driver_->begin(
         std::move(wanted),
-        [done, count](std::string_view error) {
-          error.empty() ? done(*count) : done(make_error(std::string(error)));
+        [done, count](const Result<>& migrated) {
+          done(migrated ? *count : make_error(migrated.error()));
         },
         io::Loop::mono_us() / 1000);
     return migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
@@ -194,8 +194,7 @@ void KeyspaceChanges::scan(const ScanRequest& request, std::function<void(ScanPa
   context_.workers.main().hub().gateway().router().migrator().scan(request, std::move(done));
 }
 
-void KeyspaceChanges::colocate(Colocations wanted,
-                               std::function<void(std::string_view error)> done) {
+void KeyspaceChanges::colocate(Colocations wanted, colocation::MigrationDriver::Done done) {
   migration_driver_->colocate(std::move(wanted), std::move(done), io::Loop::mono_us() / 1000);
   migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }

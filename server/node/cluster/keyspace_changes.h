@@ -72,7 +72,7 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
   void find_large_keys(uint64_t bytes_min,
                        std::function<void(colocation::LargeKeys)> done) override;
   void scan(const ScanRequest& request, std::function<void(ScanPage)> done) override;
-  void colocate(Colocations wanted, std::function<void(std::string_view error)> done) override;
+  void colocate(Colocations wanted, colocation::MigrationDriver::Done done) override;
 
   const NodeContext& context_;
   PeerChannel& channel_;

@@ -50,10 +50,10 @@ void SimRouting::schedule_migration() {
     if (cluster.is_healing() || (next == 0 && !plan.colocates_automatically())) {
       return;
     }
-    const auto count = [&cluster, next](std::string_view error) {
-      cluster.probes().add(!error.empty() ? "migration_refused"
-                           : next == 0    ? "migrated_back"
-                                          : "migrated");
+    const auto count = [&cluster, next](const Result<>& result) {
+      cluster.probes().add(!result     ? "migration_refused"
+                           : next == 0 ? "migrated_back"
+                                       : "migrated");
     };
     if (plan.colocates_automatically()) {
       migration_driver_.colocate(rules_for(plan, next).colocations, count, now_ms());
