@@ -42,22 +42,22 @@ void Readiness::tick(uint64_t now_us) {
   }
 }
 
-std::string_view Readiness::why_not_ready() const {
+Result<> Readiness::check() const {
   const Report& own = health_.local().report;
   if (own.lifecycle == Lifecycle::kDrained) {
-    return "drained: other nodes coordinate";
+    return make_error("drained: other nodes coordinate");
   }
   if (is_joining_ || (phase_ != Phase::kCaughtUp && awaits_bootstrap())) {
-    return "bootstrapping: copying data from other nodes";
+    return make_error("bootstrapping: copying data from other nodes");
   }
   if (!health_.serves_any_key()) {
-    return "no quorum: too few nodes are usable";
+    return make_error("no quorum: too few nodes are usable");
   }
   // If all disks are full, the nodes stay in service so that clients can still read.
   if (own.refuses_writes && is_any_member_healthy()) {
-    return "storage refuses writes";
+    return make_error("storage refuses writes");
   }
-  return phase_ == Phase::kCaughtUp ? "" : "catching up with other nodes";
+  return phase_ == Phase::kCaughtUp ? Result<>() : make_error("catching up with other nodes");
 }
 
 bool Readiness::is_any_member_healthy() const {

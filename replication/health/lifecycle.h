@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/health/cluster_health.h"
 #include "replication/health/report.h"
 
@@ -21,9 +22,9 @@ class Readiness {
 
   /// Call it after ClusterHealth::update(), once the report reflects the state of the shards.
   void tick(uint64_t now_us);
-  /// Returns an empty string if the node is ready. Otherwise it returns a fixed text, which is safe
-  /// to show without authentication.
-  std::string_view why_not_ready() const;
+  /// Fails unless the node is ready. The error is a fixed text, which is safe to show without
+  /// authentication.
+  Result<> check() const;
   /// Returns true while this node receives its first share of the partitions.
   bool is_joining() const { return is_joining_; }
 

@@ -27,7 +27,7 @@ std::string_view first_parts(std::string_view name, uint8_t parts) {
 bool is_valid(const Colocations& colocations) {
   return colocations.size() <= kColocationsMax &&
          std::ranges::all_of(colocations, [](const Colocation& rule) {
-           return pattern_error(rule.pattern).empty() && rule.slot < kSlotCount;
+           return validate_pattern(rule.pattern) && rule.slot < kSlotCount;
          });
 }
 

@@ -10,7 +10,7 @@ namespace kindred {
 namespace {
 
 bool is_valid_keyspace(const Keyspace& keyspace) {
-  return pattern_error(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
+  return validate_pattern(keyspace.pattern) && !keyspace.resolver.empty() &&
          keyspace.resolver.size() <= kResolverBytesMax && keyspace.ttl_ms <= kKeyspaceTtlMsMax &&
          keyspace.replicas <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
@@ -68,18 +68,19 @@ bool is_more_specific(std::string_view pattern, std::string_view other) {
   return pattern.size() > other.size();
 }
 
-std::string_view pattern_error(std::string_view pattern) {
+Result<> validate_pattern(std::string_view pattern) {
   if (key_name(pattern).empty()) {
-    return "is empty";
+    return make_error("is empty");
   }
   if (pattern.size() > kPatternBytesMax) {
     if (database_of(pattern) >= kBasicDatabases) {
-      return "is longer than 244 bytes";
+      return make_error("is longer than 244 bytes");
     }
-    return has_key_prefix(pattern) ? "is longer than 245 bytes" : "is longer than 255 bytes";
+    return make_error(has_key_prefix(pattern) ? "is longer than 245 bytes"
+                                              : "is longer than 255 bytes");
   }
   if (pattern.find('*') < pattern.size() - 1) {
-    return "has a '*' that is not its last character";
+    return make_error("has a '*' that is not its last character");
   }
   return {};
 }

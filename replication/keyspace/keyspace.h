@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/keyspace/full_key.h"
 
 namespace kindred {
@@ -91,8 +92,8 @@ inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // About 35 ye
 
 /// Validates a keyspace table that was received from a peer or read from disk.
 [[nodiscard]] bool is_valid(const Keyspaces& keyspaces);
-/// Returns why a pattern is invalid, as text to follow "the pattern", or empty if it is valid.
-[[nodiscard]] std::string_view pattern_error(std::string_view pattern);
+/// Fails if a pattern is invalid. The error is worded to follow "the pattern".
+Result<> validate_pattern(std::string_view pattern);
 
 /// Returns whether a pattern matches a key name. Neither has a database prefix.
 [[nodiscard]] bool matches_key_name(std::string_view pattern, std::string_view name);

@@ -104,8 +104,8 @@ Result<Keyspace> parse_keyspace(std::span<const std::string_view> words, uint32_
   }
   Keyspace parsed;
   parsed.pattern = full_pattern(database, words[0]);
-  if (const std::string_view defect = pattern_error(parsed.pattern); !defect.empty()) {
-    return make_error("the pattern " + std::string(defect));
+  if (const Result<> checked = validate_pattern(parsed.pattern); !checked) {
+    return make_error("the pattern " + checked.error());
   }
   std::vector<std::string> given;
   for (std::size_t i = 1; i < words.size(); i += 2) {

@@ -56,7 +56,7 @@ bool are_valid(const std::vector<CommittedSetting>& settings) {
 bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
   for (std::size_t i = 0; i < layers.size(); ++i) {
     const auto first = std::ranges::find(layers, layers[i].pattern, &Layer::pattern);
-    if (!pattern_error(layers[i].pattern).empty() || layers[i].max_replicas == 0 ||
+    if (!validate_pattern(layers[i].pattern) || layers[i].max_replicas == 0 ||
         layers[i].max_replicas > kReplicasMax || layers[i].reducing_to > layers[i].max_replicas ||
         &*first != &layers[i]) {
       return false;

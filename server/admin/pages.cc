@@ -167,8 +167,8 @@ HttpResponse health_page() {
   return plain_response(200, "ok");
 }
 
-HttpResponse readiness_page(std::string_view why_not) {
-  return why_not.empty() ? plain_response(200, "ready") : plain_response(503, why_not);
+HttpResponse readiness_page(const Result<>& ready) {
+  return ready ? plain_response(200, "ready") : plain_response(503, ready.error());
 }
 
 HttpResponse metrics_page(const metrics::NodeMetrics& metrics) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "replication/base/result.h"
 #include "server/access/users.h"
 #include "server/admin/http.h"
 #include "server/config/config.h"
@@ -70,8 +71,7 @@ Checked<> check_read_only(const HttpRequest& request);
 Checked<AdminPage> route_request(const HttpRequest& request, const AdminAccess& access);
 
 [[nodiscard]] HttpResponse health_page();
-/// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
-[[nodiscard]] HttpResponse readiness_page(std::string_view why_not);
+[[nodiscard]] HttpResponse readiness_page(const Result<>& ready);
 [[nodiscard]] HttpResponse metrics_page(const metrics::NodeMetrics& metrics);
 /// `reply` is the RESP3 reply to RING STATUS, or empty if the node has not joined a cluster yet.
 [[nodiscard]] HttpResponse ring_page(std::string_view reply);

@@ -200,7 +200,7 @@ void check_ports(const Config& config, const std::string& where, Problems* probl
 void check_across_directives(const Config& config, const std::string& where, Problems* problems) {
   check_ports(config, where, problems);
   if (!config.seeds.empty() || config.peer_port != 0) {
-    problems->add(why_peer_port_is_closed(config), where);
+    problems->add(check_peer_port(config), where);
   }
   if (!config.users.empty() && !config.aclfile.empty()) {
     problems->add("directives 'user' and 'aclfile' can't be given together", where);
@@ -435,8 +435,8 @@ std::vector<std::string> startup_warnings(const Config& config) {
   for (const RedisDataFile& file : kRedisDataFiles) {
     warnings.push_back(redis_data_warning(config, file));
   }
-  if (const std::string_view why = why_peer_port_is_closed(config); !why.empty()) {
-    warnings.push_back("The peer port stays closed, so this node runs alone: " + std::string(why));
+  if (const Result<> opens = check_peer_port(config); !opens) {
+    warnings.push_back("The peer port stays closed, so this node runs alone: " + opens.error());
   }
   if (const bool is_from_redis = !config.ignored.empty(); is_from_redis) {
     warnings.push_back(relative_path_warning(config, "logfile", config.logfile));

@@ -37,7 +37,7 @@ bool grants_channels(std::string_view value, const Config& config) {
 }
 
 bool leaves_peers_unencrypted(std::string_view value, const Config& config) {
-  return is_enabled(value, config) && !config.tls_peers && why_peer_port_is_closed(config).empty();
+  return is_enabled(value, config) && !config.tls_peers && check_peer_port(config);
 }
 
 bool affects_tls(std::string_view value, const Config& config) {

@@ -193,25 +193,29 @@ Result<> check_cluster_secrets(const Config& config) {
   return {};
 }
 
-std::string_view why_peer_port_is_closed(const Config& config) {
+Result<> check_peer_port(const Config& config) {
   if (config.client_port() == 0 && config.peer_port == 0) {
-    return "a node without a TCP port for clients needs the directive 'peer-port' to be in a "
-           "cluster";
+    return make_error(
+        "a node without a TCP port for clients needs the directive 'peer-port' to be in a "
+        "cluster");
   }
   if (!config.cluster_secret.value.empty()) {
     return {};
   }
   if (!std::ranges::all_of(config.bind, io::is_loopback)) {
-    return "a cluster with 'bind' beyond loopback needs a cluster-secret, or anyone who can reach "
-           "the peer port could join it";
+    return make_error(
+        "a cluster with 'bind' beyond loopback needs a cluster-secret, or anyone who can reach "
+        "the peer port could join it");
   }
   if (config.tls_peers) {
-    return "a cluster with tls-peers needs a cluster-secret, or anyone with a certificate from the "
-           "same authority could join it";
+    return make_error(
+        "a cluster with tls-peers needs a cluster-secret, or anyone with a certificate from the "
+        "same authority could join it");
   }
   if (config.port == 0 && config.tls_port != 0 && config.tls_auth_clients == TlsClients::kYes) {
-    return "a cluster whose clients must present certificates needs a cluster-secret, or anyone "
-           "who can reach the peer port could join it";
+    return make_error(
+        "a cluster whose clients must present certificates needs a cluster-secret, or anyone "
+        "who can reach the peer port could join it");
   }
   return {};
 }

@@ -42,7 +42,7 @@ inline constexpr std::string_view kUsersNeedSecret =
     "peer port could join it; stop all nodes and start them with the same cluster-secret, such as "
     "the output of 'openssl rand -hex 32'";
 
-/// Returns why the node must run alone, without a peer port, or an empty string if it opens one.
-std::string_view why_peer_port_is_closed(const Config& config);
+/// Fails if the node must run alone, without a peer port.
+Result<> check_peer_port(const Config& config);
 
 }  // namespace kindred::config

@@ -88,8 +88,8 @@ std::string resolve_host(const std::string& host) {
   if (is_numeric(host)) {
     return host;
   }
-  const std::vector<std::string> found = resolve_all(host).addresses;
-  return found.empty() ? "" : std::ranges::min(found, {}, is_ipv6);
+  const Resolution found = resolve_all(host);
+  return found ? std::ranges::min(*found, {}, is_ipv6) : "";
 }
 
 bool is_loopback(const std::string& numeric_host) {
@@ -169,7 +169,7 @@ Resolution resolve_all(const std::string& host) {
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
   if (const int result = getaddrinfo(host.c_str(), nullptr, &hints, &found); result != 0) {
-    return {{}, gai_strerror(result)};
+    return make_error(gai_strerror(result));
   }
   std::set<std::string> addresses;
   for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
@@ -178,7 +178,7 @@ Resolution resolve_all(const std::string& host) {
     addresses.insert(from_sockaddr(address).host);
   }
   freeaddrinfo(found);
-  return {{addresses.begin(), addresses.end()}, ""};
+  return std::vector(addresses.begin(), addresses.end());
 }
 
 struct Resolver::Handover {
@@ -222,7 +222,7 @@ void Resolver::resolve() {
       handover->put(resolve_all(name));
     }).detach();
   } catch (const std::system_error& error) {
-    handover_->put({{}, std::string("can't start a thread: ") + error.what()});
+    handover_->put(make_error(std::string("can't start a thread: ") + error.what()));
   }
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "server/io/loop.h"
 
 namespace kindred::io {
@@ -55,10 +56,8 @@ int bind_error(const std::string& numeric_host);
 /// Nothing is sent, and the call does not block.
 std::string outward_address(const std::string& wildcard, std::vector<std::string> peers);
 
-struct Resolution {
-  std::vector<std::string> addresses;  // Numeric, sorted and distinct. Empty on failure.
-  std::string error;
-};
+/// The addresses of a host. There is at least one, and they are numeric, sorted and distinct.
+using Resolution = Result<std::vector<std::string>>;
 
 /// Returns all addresses of a host. This call blocks.
 Resolution resolve_all(const std::string& host);

@@ -574,9 +574,10 @@ void kindred_section(const NodeMetrics& node, Writer& out) {
   out.gauge("members_down", node.members_down, "Cluster members that this node considers down.");
   out.gauge("partitions_unavailable", node.partitions_unavailable,
             "Partitions that lack a quorum, as seen by this node.");
-  out.gauge("ready", node.why_not_ready.empty(),
+  out.gauge("ready", node.readiness.has_value(),
             "1 if this node has caught up and can serve clients.");
-  out.field("not_ready_reason", node.why_not_ready.substr(0, node.why_not_ready.find(':')));
+  const std::string why_not_ready = node.readiness ? "" : node.readiness.error();
+  out.field("not_ready_reason", why_not_ready.substr(0, why_not_ready.find(':')));
   out.gauge("clock_offset_ms", node.clock_offset_ms,
             "Cluster time minus this machine's wall-clock time.", "kindred_clock_offset_seconds");
   out.gauge("clock_error_ms", node.clock_error_ms, "Measured clock error between cluster members.",

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "plugins/api/engine.h"
+#include "replication/base/result.h"
 #include "replication/membership/gossip/swim.h"
 #include "replication/shard/shard.h"
 #include "server/config/config.h"
@@ -165,7 +166,7 @@ struct NodeMetrics {
   uint64_t members_up = 0;
   uint64_t members_down = 0;
   uint64_t partitions_unavailable = 0;
-  std::string why_not_ready;  // Empty if /readyz reports that the node is ready.
+  Result<> readiness;  // What /readyz reports.
   int64_t clock_offset_ms = 0;
   uint32_t clock_error_ms = 0;
   uint64_t membership_rejected = 0;

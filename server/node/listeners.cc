@@ -44,7 +44,7 @@ Result<> Listeners::listen() {
        [this](int socket) {
          accept(socket, context_.config->announces_tls(), /*is_sentinel=*/true);
        }},
-      {config::why_peer_port_is_closed(config).empty() ? config.effective_peer_port() : uint16_t{0},
+      {config::check_peer_port(config) ? config.effective_peer_port() : uint16_t{0},
        [this](int socket) { channel_.links().serve(socket); }}};
   for (const std::string& host : config.bind) {
     for (const auto& [port, on_socket] : ports) {

@@ -132,9 +132,8 @@ Result<> Node::start_users(const membership::NodeRecord& record) {
   }
   const bool is_exposed =
       users_.current()->is_restricted() && config_->cluster_secret.value.empty();
-  const std::string why(is_exposed ? config::kUsersNeedSecret
-                                   : config::why_peer_port_is_closed(*config_));
-  return why.empty() ? Result<>() : make_error(why);
+  return is_exposed ? make_error(std::string(config::kUsersNeedSecret))
+                    : config::check_peer_port(*config_);
 }
 
 // Creates the components that need the open data directory.
@@ -172,7 +171,7 @@ void Node::make_components() {
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,
                                       *checkpoints_, *backups_, listeners_, *catalog_,
-                                      [this] { return why_not_ready(); }});
+                                      [this] { return check_ready(); }});
 }
 
 void Node::make_workers() {
@@ -286,23 +285,22 @@ void Node::announce_when_ready() {
   }
 }
 
-/// Returns the reason that /readyz reports to load balancers, or an empty string if the node is
-/// ready.
-std::string Node::why_not_ready() {
+/// Fails with the reason that /readyz reports to load balancers, unless the node is ready.
+Result<> Node::check_ready() {
   if (state_.is_stopping) {
-    return "stopping";
+    return make_error("stopping");
   }
   if (channel_.cluster_config() == nullptr) {
-    return "not in a cluster yet";
+    return make_error("not in a cluster yet");
   }
   if (scans_missing_ != 0) {
-    return "loading: the stored records are being checked";
+    return make_error("loading: the stored records are being checked");
   }
   if (!state_.is_ready) {
-    return "waiting for the clocks of other members";
+    return make_error("waiting for the clocks of other members");
   }
-  return ready_timer_.active() ? "waiting for the other members"
-                               : std::string(health_.why_not_ready());
+  return ready_timer_.active() ? make_error("waiting for the other members")
+                               : health_.check_ready();
 }
 
 void Node::notify_manager(std::string_view state) {

@@ -64,7 +64,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void run_startup_scan(worker::Worker& worker);
   void finish_startup_scan(const storage::Inventory& inventory);
   void announce_when_ready();
-  std::string why_not_ready();
+  Result<> check_ready();
   void notify_manager(std::string_view state);
 
   // Shutdown.

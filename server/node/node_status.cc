@@ -39,7 +39,7 @@ void NodeStatus::render_page(admin::AdminPage page, const admin::Respond& respon
     case admin::AdminPage::kHealth:
       return respond(admin::health_page());
     case admin::AdminPage::kReadiness:
-      return respond(admin::readiness_page(sources_.why_not_ready()));
+      return respond(admin::readiness_page(sources_.check_ready()));
     case admin::AdminPage::kMetrics:
       return worker::collect_worker_metrics(
           context_.workers, [this, respond](std::vector<metrics::WorkerMetrics> workers) {
@@ -132,7 +132,7 @@ metrics::NodeMetrics NodeStatus::snapshot(std::vector<metrics::WorkerMetrics> wo
     metrics.save_elapsed_s = (io::Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
   }
   metrics.loading = !context_.state.is_ready;
-  metrics.why_not_ready = sources_.why_not_ready();
+  metrics.readiness = sources_.check_ready();
   return metrics;
 }
 

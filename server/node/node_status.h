@@ -32,7 +32,7 @@ class NodeStatus {
     const Backups& backups;
     const Listeners& listeners;
     CatalogService& catalog;
-    std::function<std::string()> why_not_ready;  // Returns an empty string if the node is ready.
+    std::function<Result<>()> check_ready;
   };
 
   NodeStatus(const NodeContext& context, PeerChannel& channel, const Sources& sources)

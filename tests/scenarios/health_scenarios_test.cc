@@ -300,15 +300,16 @@ TEST(NodeReadiness, WaitsForItsBootstrapItsPeersAndItsMissedWrites) {
   cluster[1].report.bootstrapping = {0};
   cluster[2].report.unreachable = {1};
   cluster.pass_ms(1000);
-  EXPECT_TRUE(cluster[1].readiness.why_not_ready().starts_with("bootstrapping"));
+  ASSERT_FALSE(cluster[1].readiness.check());
+  EXPECT_TRUE(cluster[1].readiness.check().error().starts_with("bootstrapping"));
   cluster[1].report = {};
   cluster.pass_ms(1000);
   EXPECT_FALSE(cluster[1].caught_up);
   cluster[2].report = {};
   cluster.pass_ms(1000);
-  EXPECT_NE(cluster[1].readiness.why_not_ready(), "");
+  EXPECT_FALSE(cluster[1].readiness.check());
   cluster[1].caught_up();
-  EXPECT_EQ(cluster[1].readiness.why_not_ready(), "");
+  EXPECT_TRUE(cluster[1].readiness.check());
 }
 
 TEST(NodeReadiness, OneStuckPartitionDoesNotMakeEveryNodeUnready) {
@@ -319,7 +320,7 @@ TEST(NodeReadiness, OneStuckPartitionDoesNotMakeEveryNodeUnready) {
   cluster.pass_ms(2000);
   ASSERT_TRUE(cluster[1].caught_up);
   cluster[1].caught_up();
-  EXPECT_EQ(cluster[1].readiness.why_not_ready(), "");
+  EXPECT_TRUE(cluster[1].readiness.check());
   EXPECT_EQ(cluster[1].health.unavailable_partitions().size(), 9U);
 }
 

@@ -214,7 +214,7 @@ bool Formation::may_omit_absent(const Closure& closure) const {
          closure.nodes.size() + 1 > closure.unheard.size() + seeds_.unresolved.size();
 }
 
-std::string Formation::missing_nodes(const Closure& closure, const Promise& promised_to) const {
+Result<> Formation::check_complete(const Closure& closure, const Promise& promised_to) const {
   std::string names;
   for (const Address& address : closure.unheard) {
     names += (names.empty() ? "" : ", ") + address_text(address);
@@ -224,32 +224,34 @@ std::string Formation::missing_nodes(const Closure& closure, const Promise& prom
   }
   std::string unanswered = names.empty() ? "" : "no answer yet from " + names;
   if (const std::size_t found = closure.nodes.size() + 1; found < expected_) {
-    return "found " + std::to_string(found) + " of the " + std::to_string(expected_) +
-           " nodes that bootstrap-expect requires" + (names.empty() ? "" : "; " + unanswered);
+    return make_error("found " + std::to_string(found) + " of the " + std::to_string(expected_) +
+                      " nodes that bootstrap-expect requires" +
+                      (names.empty() ? "" : "; " + unanswered));
   }
   if (!names.empty() && (promised_to.cluster != 0 || !may_omit_absent(closure))) {
-    return unanswered;
+    return make_error(unanswered);
   }
   if (expected_ == 0 && seeds_.may_grow && closure.nodes.empty()) {
-    return "the seed names list only this node so far; start another node, or set bootstrap-expect "
-           "1 to form a cluster of one";
+    return make_error(
+        "the seed names list only this node so far; start another node, or set bootstrap-expect "
+        "1 to form a cluster of one");
   }
   return {};
 }
 
-std::string Formation::blocking_reason(const Closure& closure) const {
+Result<> Formation::check_conflicts(const Closure& closure) const {
   if (closure.addresses.size() >= kAddressesMax) {
-    return "the seeds and their seeds name more than " + std::to_string(kAddressesMax - 1) +
-           " nodes";
+    return make_error("the seeds and their seeds name more than " +
+                      std::to_string(kAddressesMax - 1) + " nodes");
   }
   std::set<Address> announced{self_.peer_address};
   for (const auto& [id, hello] : closure.nodes) {
     if (hello->sender.cluster != 0) {
-      return node_text(hello->member) + " is in cluster " + id_text(hello->sender.cluster) +
-             "; waiting for its cluster configuration";
+      return make_error(node_text(hello->member) + " is in cluster " +
+                        id_text(hello->sender.cluster) + "; waiting for its cluster configuration");
     }
     if (!announced.insert(hello->member.peer_address).second || id == self_.id) {
-      return "two nodes announce themselves as " + node_text(hello->member);
+      return make_error("two nodes announce themselves as " + node_text(hello->member));
     }
   }
   return {};
@@ -280,11 +282,11 @@ PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& pr
 
 FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us) const {
   const Closure around = closure(mono_us);
-  if (std::string reason = blocking_reason(around); !reason.empty()) {
-    return FormationWait{std::move(reason)};
+  if (const Result<> checked = check_conflicts(around); !checked) {
+    return FormationWait{checked.error()};
   }
-  if (std::string reason = missing_nodes(around, promised_to); !reason.empty()) {
-    return FormationWait{std::move(reason)};
+  if (const Result<> checked = check_complete(around, promised_to); !checked) {
+    return FormationWait{checked.error()};
   }
   return promised_to.is_none() ? decide_unbound(around)
                                : decide_bound(around, promised_to, mono_us);

@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "replication/base/result.h"
 #include "replication/membership/messages.h"
 #include "replication/membership/ports.h"
 
@@ -136,12 +137,12 @@ class Formation {
   /// Returns the Hello of the node that holds the promise, or else of the node at its last address.
   const Hello* founder_hello(const Promise& promise, uint64_t mono_us) const;
   bool may_omit_absent(const Closure& closure) const;
-  /// Returns which nodes are still missing, or empty if there are none.
-  std::string missing_nodes(const Closure& closure, const Promise& promised_to) const;
+  /// Fails if some nodes are still missing, and says which.
+  Result<> check_complete(const Closure& closure, const Promise& promised_to) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
-  /// Returns why cluster formation cannot proceed with these nodes, or empty if it can.
-  std::string blocking_reason(const Closure& closure) const;
+  /// Fails if cluster formation cannot proceed with these nodes.
+  Result<> check_conflicts(const Closure& closure) const;
   FormationDecision decide_unbound(const Closure& closure) const;
   FormationDecision decide_bound(const Closure& closure, const Promise& promised_to,
                                  uint64_t mono_us) const;

@@ -129,7 +129,7 @@ std::map<std::string, AdvisedPattern> merge_advice(Call& call,
   }
   for (const session::SurveyAnswer& answer : result.answers) {
     for (const std::string& pattern : codec::decode<Patterns>(answer.bytes).value_or(Patterns())) {
-      if (!pattern_error(pattern).empty() || is_colocated(cluster->colocations, pattern) ||
+      if (!validate_pattern(pattern) || is_colocated(cluster->colocations, pattern) ||
           !call.session().user().may_read_key(key_name(pattern))) {
         continue;
       }

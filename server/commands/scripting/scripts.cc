@@ -269,10 +269,10 @@ Async<bool> find_functions(Call& call, const Libraries& libraries) {
       }
       co_await let_others_run(call);
     }
-    const std::string error = runner->error();
+    const Result<> loaded = runner->status();
     library->functions = runner->take_functions();
-    if (!error.empty() || library->functions.empty()) {
-      call.error(error.empty() ? "ERR No functions registered" : "ERR " + error);
+    if (!loaded || library->functions.empty()) {
+      call.error(loaded ? "ERR No functions registered" : "ERR " + loaded.error());
       co_return false;
     }
   }

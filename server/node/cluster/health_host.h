@@ -22,7 +22,7 @@ class HealthHost final : private health::HealthPorts {
              const membership::Membership& membership, std::function<void()> changed);
 
   const health::ClusterHealth& state() const { return health_; }
-  std::string_view why_not_ready() const { return readiness_.why_not_ready(); }
+  Result<> check_ready() const { return readiness_.check(); }
   bool is_joining() const { return readiness_.is_joining(); }
 
   /// Call this when the cluster configuration, the members' liveness or the RunState has changed.

@@ -61,22 +61,22 @@ void HostNames::tick() {
 
 void HostNames::resolved(const std::string& host, const io::Resolution& result) {
   Name& name = names_.at(host);
-  if (result.addresses.empty()) {
+  if (!result) {
     if (name.has_failed) {
       return;
     }
     name.warn_at_us = io::Loop::mono_us() + kUnresolvedWarningUs;
-    context_.log.notice("Cannot resolve '" + host + "': " + result.error + "; trying again");
+    context_.log.notice("Cannot resolve '" + host + "': " + result.error() + "; trying again");
   } else {
-    if (!name.has_failed && (result.addresses == name.addresses || is_outdated(host, result))) {
+    if (!name.has_failed && (*result == name.addresses || is_outdated(host, result))) {
       return;
     }
     name.warn_at_us = 0;
-    name.addresses = result.addresses;
+    name.addresses = *result;
     context_.log.notice("Resolved '" + host + "' to " +
                         boost::algorithm::join(name.addresses, ", "));
   }
-  name.has_failed = result.addresses.empty();
+  name.has_failed = !result;
   const auto is_pending = [](const auto& entry) { return entry.second.is_pending(); };
   if (!own_host_.empty() || std::ranges::none_of(names_, is_pending)) {
     publish();
@@ -88,7 +88,7 @@ bool HostNames::is_outdated(const std::string& host, const io::Resolution& resul
   const auto is_own = std::bind_front(&HostNames::listens_on, this);
   return host == context_.config->announce_host &&
          std::ranges::any_of(names_.at(host).addresses, is_own) &&
-         std::ranges::none_of(result.addresses, is_own);
+         std::ranges::none_of(*result, is_own);
 }
 
 void HostNames::publish() {

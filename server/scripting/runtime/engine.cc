@@ -42,11 +42,11 @@ Result<> ScriptEngine::check_syntax(const catalog::Script& script) {
   for (int slices = 0; slices < kSyntaxTimeSlicesMax && !has_ended; ++slices) {
     has_ended = runner->resume() == ScriptRunner::Pause::kEnd;
   }
-  const std::string error = has_ended ? runner->error() : "";
+  Result<> compiled = has_ended ? runner->status() : Result<>();
   recycle(runner);
   checks_paid_ =
       std::max(checks_paid_, begin) + kCheckPrice * (std::chrono::steady_clock::now() - begin);
-  return error.empty() ? Result<>() : make_error(error);
+  return compiled;
 }
 
 ScriptRunner* ScriptEngine::take_runner() {

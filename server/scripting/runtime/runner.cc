@@ -162,10 +162,12 @@ void ScriptRunner::refuse(std::string_view text) {
   is_refused_ = true;
 }
 
-std::string ScriptRunner::error() const {
-  return !is_aborted()  ? error_
-         : is_loading() ? "Error registering functions: ERR " + abort_text_
-                        : abort_text_;
+Result<> ScriptRunner::status() const {
+  if (is_aborted()) {
+    return make_error(is_loading() ? "Error registering functions: ERR " + abort_text_
+                                   : abort_text_);
+  }
+  return error_.empty() ? Result<>() : make_error(error_);
 }
 
 resp::ReplyBuffer ScriptRunner::take_result() {

@@ -14,6 +14,7 @@
 
 #include "protocol/resp/writer.h"
 #include "protocol/scripts/script.h"
+#include "replication/base/result.h"
 #include "server/scripting/runtime/fiber.h"
 #include "server/scripting/runtime/heap.h"
 #include "server/scripting/runtime/sandbox.h"
@@ -79,8 +80,8 @@ class ScriptRunner final : private Ticker::Listener {
 
   /// Returns whether the runner was last started by start_load().
   bool is_loading() const { return job_ == Job::kLoad; }
-  /// Returns why a library failed to load, without an error prefix, or an empty string on success.
-  std::string error() const;
+  /// Fails if the code did not compile or the library did not load. The error has no prefix.
+  Result<> status() const;
   /// Returns whether this exact library object is loaded. As in Redis, a library's variables
   /// persist between calls, but each runner has its own set.
   bool has_loaded(const catalog::Library& library) const;

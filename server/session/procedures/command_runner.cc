@@ -507,8 +507,8 @@ bool CommandRunner::resume_lua() {
 
 void CommandRunner::end_lua() {
   if (lua_->is_loading()) {
-    const std::string error = lua_->error();
-    return error.empty() ? start_lua() : abort("ERR " + error);
+    const Result<> loaded = lua_->status();
+    return loaded ? start_lua() : abort("ERR " + loaded.error());
   }
   const resp::ReplyBuffer reply = lua_->take_result();
   if (lua_->is_aborted()) {

@@ -114,9 +114,9 @@ TEST_F(AdminRoutes, LimitWrongPasswordsByAddress) {
 }
 
 TEST(AdminPages, ReadinessSaysWhyNot) {
-  EXPECT_EQ(readiness_page("").status, 200);
-  EXPECT_EQ(readiness_page("stopping").status, 503);
-  EXPECT_EQ(readiness_page("stopping").body, "stopping\n");
+  EXPECT_EQ(readiness_page({}).status, 200);
+  EXPECT_EQ(readiness_page(make_error("stopping")).status, 503);
+  EXPECT_EQ(readiness_page(make_error("stopping")).body, "stopping\n");
 }
 
 TEST(AdminPages, RingIsTheReplyAsJson) {

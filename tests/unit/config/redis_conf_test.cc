@@ -138,7 +138,7 @@ TEST_F(RedisConf, BindTakesTheFormsOfRedis) {
   const Config all = valid("bind * -::*");
   EXPECT_EQ(all.bind.front(), "0.0.0.0");
   EXPECT_TRUE(all.ipv6_only);
-  EXPECT_NE(why_peer_port_is_closed(all), "");
+  EXPECT_FALSE(check_peer_port(all));
 }
 
 TEST_F(RedisConf, RenamesApplyInOrder) {

@@ -25,7 +25,7 @@ TEST(FullKey, EveryDatabaseHasKeysAndPatterns) {
     EXPECT_TRUE(round_trips(id, 77, "")) << index;
     EXPECT_TRUE(round_trips(id, 77, "a{b}")) << index;
     EXPECT_TRUE(round_trips(id, 77, full_key(200, 77, "forged"))) << index;
-    EXPECT_EQ(pattern_error(full_pattern(id, "a*")), "") << index;
+    EXPECT_TRUE(validate_pattern(full_pattern(id, "a*"))) << index;
     EXPECT_TRUE(fits(full_pattern(id, "a*"), full_key(id, 77, "ab"))) << index;
     EXPECT_FALSE(fits(full_pattern(id, "*"), full_key(id ^ 16, 77, "ab"))) << index;
   }

@@ -31,12 +31,12 @@ class LibraryTest : public testing::Test {
         runner_->abort("enough");
       }
     }
-    std::string error = runner_->error();
-    if (error.empty()) {
+    const Result<> loaded = runner_->status();
+    if (loaded) {
       functions_ = runner_->take_functions();
     }
     reuse_runner();
-    return error;
+    return loaded ? "" : loaded.error();
   }
 
   std::string call(const catalog::Library& library, std::string_view function) {

@@ -33,7 +33,7 @@ TEST(CommonPrefix, FormsAValidPatternOfOneDatabase) {
   EXPECT_EQ(prefix_of({"a:*:1", "a:*:2"}).text(), "a:");
   const std::string name(1000, ':');
   session::CommonPrefix prefix = prefix_of({name, name});
-  EXPECT_EQ(pattern_error(full_pattern(1, std::string(prefix.text()) + '*')), "");
+  EXPECT_TRUE(validate_pattern(full_pattern(1, std::string(prefix.text()) + '*')));
   prefix.add(1, name);
   EXPECT_EQ(prefix.text(), "");
 }
