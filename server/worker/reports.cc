@@ -42,13 +42,13 @@ void add_ring_metrics(const session::RingMetrics& other, session::RingMetrics* s
   sum->repairs.insert(sum->repairs.end(), other.repairs.begin(), other.repairs.end());
   sum->copies += other.copies;
   sum->data_bytes += other.data_bytes;
-  for (const session::HintSummary& theirs : other.hints) {
-    const auto ours = std::ranges::find(sum->hints, theirs.target, &session::HintSummary::target);
+  for (const report::HeldHints& theirs : other.hints) {
+    const auto ours = std::ranges::find(sum->hints, theirs.target, &report::HeldHints::target);
     if (ours == sum->hints.end()) {
       sum->hints.push_back(theirs);
       continue;
     }
-    ours->hints += theirs.hints;
+    ours->count += theirs.count;
     ours->bytes += theirs.bytes;
     ours->oldest_ms = std::max(ours->oldest_ms, theirs.oldest_ms);
   }

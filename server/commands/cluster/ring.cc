@@ -232,11 +232,11 @@ void render_hints(Call& call, session::RingMetrics& metrics) {
   const session::RingView view = session::ring_view(call);
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.hints.size());
-  for (const session::HintSummary& summary : metrics.hints) {
+  for (const report::HeldHints& summary : metrics.hints) {
     reply.map(5);
     session::write_text_field(reply, "node", view.name_of(summary.target));
     session::write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
-    session::write_number_field(reply, "hints", summary.hints);
+    session::write_number_field(reply, "hints", summary.count);
     session::write_number_field(reply, "bytes", summary.bytes);
     session::write_number_field(reply, "oldest_ms", summary.oldest_ms);
   }

@@ -73,9 +73,7 @@ WorkerReport describe_worker(worker::Worker& worker) {
 report::NodeReport with_workers(report::NodeReport node, const session::RingMetrics& ring,
                                 const std::vector<WorkerReport>& parts) {
   node.data_bytes = ring.data_bytes;
-  for (const session::HintSummary& hints : ring.hints) {
-    node.hints.push_back({hints.target, hints.hints, hints.bytes, hints.oldest_ms});
-  }
+  node.hints = ring.hints;
   std::ranges::sort(node.hints, {}, &report::HeldHints::target);
   for (const auto& [part, backlogs] : parts) {
     node.clients += part.clients;

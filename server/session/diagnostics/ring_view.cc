@@ -265,7 +265,7 @@ void write_datacenters(resp::ReplyWriter& reply, std::span<const membership::Mem
 uint64_t hint_count(const RingMetrics& metrics) {
   return std::accumulate(
       metrics.hints.begin(), metrics.hints.end(), uint64_t{0},
-      [](uint64_t sum, const HintSummary& summary) { return sum + summary.hints; });
+      [](uint64_t sum, const report::HeldHints& held) { return sum + held.count; });
 }
 
 void write_ring_status(resp::ReplyWriter& reply, const RingView& view,

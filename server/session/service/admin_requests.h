@@ -7,6 +7,7 @@
 
 #include "replication/keyspace/keyspace.h"
 #include "replication/ring/ring.h"
+#include "server/report/node_report.h"
 
 namespace kindred::session {
 
@@ -19,15 +20,6 @@ struct KeyspaceRequest {
   Kind kind = kSet;
   Keyspace keyspace;                  // The new settings, for kSet.
   std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
-};
-
-/// Summarises the hints (writes awaiting delivery) that this node holds for one other node, as
-/// shown by RING HINTS.
-struct HintSummary {
-  NodeId target = 0;
-  uint64_t hints = 0;
-  uint64_t bytes = 0;
-  uint64_t oldest_ms = 0;  // The age of the oldest hint.
 };
 
 /// A replica on this node that is still copying its data or is moving to another node, as shown by
@@ -61,7 +53,7 @@ struct BackupSummary {
 
 /// A node's ring metrics, summed over its workers.
 struct RingMetrics {
-  std::vector<HintSummary> hints;  // One entry for each target node.
+  std::vector<report::HeldHints> hints;  // One entry for each target node.
   std::vector<TransferSummary> transfers;
   std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
   std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
