@@ -125,6 +125,14 @@ std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
 }
 
 Result<> RetryingClient::select(const std::string& database) {
+  Result<> selected = switch_to(database);
+  failing_since_.reset();
+  return selected;
+}
+
+/// This leaves `failing_since_` alone. Every retry reconnects and selects its database again, so a
+/// command that keeps failing would otherwise be retried forever.
+Result<> RetryingClient::switch_to(const std::string& database) {
   while (status_.ok() && database_ != database) {
     if (const std::optional<Replies> replies = exchange({Command{"SELECT", database}})) {
       if (replies->front().is_error()) {
@@ -139,7 +147,7 @@ Result<> RetryingClient::select(const std::string& database) {
 std::optional<Replies> RetryingClient::attempt(uint64_t database, const Commands& commands) {
   // SELECT is not pipelined, because the commands would run in another database if it failed.
   const std::string number = std::to_string(database);
-  if (const Result<> selected = select(number); !selected) {
+  if (const Result<> selected = switch_to(number); !selected) {
     status_.fail(name() + " refused SELECT " + number + ": " + selected.error(),
                  "Check the server's `databases` setting and the user's permissions.");
   }

@@ -92,6 +92,7 @@ class RetryingClient {
 
  private:
   std::optional<Replies> exchange(const Commands& commands);
+  Result<> switch_to(const std::string& database);
   bool may_retry();
   std::string name() const;
 
