@@ -160,6 +160,9 @@ void Surveys::advance(uint64_t id, uint64_t now_us) {
   }
   if (now_us >= question.send_at_us) {
     question.send_at_us = now_us + question.repeat_us;
+    if (question.backs_off && question.repeat_us < kDefaultRepeatUs) {
+      question.repeat_us += question.repeat_us / 4;
+    }
     if (const auto on_send = question.on_send) {
       on_send(&question.body, now_us);
     }

@@ -14,7 +14,8 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kLinkSweepUs = 10'000'000;
-/// A member that lacks a configuration does not answer, so it is soon asked again.
+/// A member that lacks a configuration does not answer, so it is soon asked again. The interval
+/// then grows, because each request queues a job at a worker that may be blocked.
 constexpr uint64_t kEpochRepeatUs = 2'000;
 
 /// Returns an empty string if the node was not a member.
@@ -116,7 +117,8 @@ void MembershipHost::once_known(uint64_t epoch, std::function<void()> done) {
   channel_.surveys().ask({.topic = survey::Topic::kEpoch,
                           .body = codec::encode(epoch),
                           .deadline_us = io::Loop::mono_us() + timeout_us,
-                          .repeat_us = kEpochRepeatUs + distance_us},
+                          .repeat_us = kEpochRepeatUs + distance_us,
+                          .backs_off = true},
                          [then = std::move(done)](const survey::Answers&, uint64_t) { then(); });
 }
 
