@@ -6,6 +6,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/missing_commands.h"
+#include "replication/base/assert.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
@@ -254,6 +255,7 @@ void note_wrong_password(Session& session) {
   if (session.hub().settings().login_delay_ms == 0) {
     return;
   }
+  KINDRED_ASSERT(!session.is_waiting(), "A login delay must not take a blocked command's timer.");
   const uint32_t failures = session.auth().note_wrong_password();
   SessionHub& hub = session.hub();
   hub.sessions().set_timer(

@@ -590,6 +590,11 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
   });
 }
 
+void Session::set_waiter(Waiter* waiter) {
+  KINDRED_ASSERT(!auth_.is_login_delayed(), "No command may block during a login delay.");
+  waiter_ = waiter;
+}
+
 void Session::on_timer() {
   if (auth_.is_login_delayed()) {
     auth_.end_login_delay();

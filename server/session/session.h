@@ -165,7 +165,7 @@ class Session final : private resp::LargeBulkSender {
 
   /// Registers the waiter of a blocking command, which receives events until the command replies.
   /// The command's task owns the waiter.
-  void set_waiter(Waiter* waiter) { waiter_ = waiter; }
+  void set_waiter(Waiter* waiter);
   /// Returns whether the client is blocked on keys.
   bool is_waiting() const { return waiter_ != nullptr && listing_.timer_ms != 0; }
   /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
@@ -183,7 +183,7 @@ class Session final : private resp::LargeBulkSender {
   void operation_done(const TokenParts& token, Outcome& outcome);
   void woken(const TokenParts& token);
   /// Continues a client that is blocked on keys or delayed after a wrong password. It cannot be
-  /// both, because either keeps its next command from starting.
+  /// both: AUTH and HELLO wait for all earlier replies, and no command starts during the delay.
   void on_timer();
   void count_response();
   /// Ends the subscriptions and waits of a client that has disconnected, and discards its output.
