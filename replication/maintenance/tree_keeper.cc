@@ -76,7 +76,8 @@ void TreeKeeper::when_counted(std::function<void()> done) {
 
 bool TreeKeeper::is_sweeping() const {
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-    if (core_.replicas.at(static_cast<uint16_t>(p)).sweep) {
+    if (const core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
+        replica.sweep && replica.is_counted) {
       return true;
     }
   }

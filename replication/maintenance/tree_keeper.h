@@ -46,6 +46,7 @@ class TreeKeeper {
     has_unchecked_ = true;
   }
   /// Returns true until all sweeps have ended, and their erasures are as durable as they must be.
+  /// The first count of a replica is not included, because it erases nothing.
   bool is_sweeping() const;
   bool active() const {
     return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_ ||
