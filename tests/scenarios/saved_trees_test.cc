@@ -172,6 +172,20 @@ TEST(SavedTrees, WithoutThemKeysAreCountedDuringWritesAndFlushes) {
   }
 }
 
+// A key migration waits for is_sweeping(), and fails after ten seconds.
+TEST(SavedTrees, WithoutThemTheCountIsNotASweep) {
+  World world(41);
+  write_all_kinds(world);
+  shard::Shard& back = start(world, {}).shard();
+  back.count_later(kPartition);
+  for (int turn = 0; turn < 20; ++turn) {
+    world.tick();
+    EXPECT_FALSE(back.is_sweeping());
+    world.deliver_all();
+  }
+  EXPECT_EQ(back.replicas().uncounted(), 0U);
+}
+
 TEST(SavedTrees, WithoutThemARepairWaitsForTheTree) {
   World world(40);
   write_all_kinds(world);

@@ -63,6 +63,16 @@ TEST_F(SurveysTest, RepeatsTheRequestAndOmitsSilentMembersAtTheDeadline) {
   EXPECT_EQ(results_.at(0), (Answers{{1, "own"}}));
 }
 
+TEST_F(SurveysTest, BacksOffWhileAMemberIsSilent) {
+  ask({.repeat_us = 2'000, .backs_off = true});
+  surveys_.tick(2'000);
+  EXPECT_EQ(recipients_.size(), 2U);
+  while (results_.empty()) {
+    surveys_.tick(surveys_.next_deadline_us());
+  }
+  EXPECT_LT(recipients_.size(), 30U);
+}
+
 TEST_F(SurveysTest, ASurveyOfOneNodeInvolvesNoOther) {
   ask({.nodes = {1}});
   EXPECT_TRUE(recipients_.empty());
