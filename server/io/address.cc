@@ -207,7 +207,7 @@ Resolver::Resolver(Loop& loop, std::string name, Done done)
 
 Resolver::~Resolver() {
   if (handover_ != nullptr) {
-    handover_->close();
+    static_cast<void>(handover_->close());
   }
 }
 
