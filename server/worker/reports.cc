@@ -39,7 +39,7 @@ std::string_view state_name(core::ReplicaState state) {
 
 void add_ring_metrics(const session::RingMetrics& other, session::RingMetrics* sum) {
   sum->transfers.insert(sum->transfers.end(), other.transfers.begin(), other.transfers.end());
-  sum->repairs.insert(sum->repairs.end(), other.repairs.begin(), other.repairs.end());
+  sum->repairs.insert(other.repairs.begin(), other.repairs.end());
   sum->copies += other.copies;
   sum->data_bytes += other.data_bytes;
   for (const report::HeldHints& theirs : other.hints) {
@@ -173,17 +173,13 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
     return answer({});
   }
   worker.state().refresh_now();
-  struct Sum {
-    size_t missing;
-    session::RingMetrics metrics;
-  };
-  const auto sum = std::make_shared<Sum>(Sum{partitions.size(), {}});
+  const auto sum = std::make_shared<session::RingMetrics>();
+  const size_t count = partitions.size();
   for (const uint16_t partition : partitions) {
-    worker.driver()->repair(partition, [sum, partition, answer](const RepairReport& report) {
-      sum->metrics.repairs.push_back({partition, report.ok, report.exchanges, report.keys_compared,
-                                      report.keys_repaired, report.bytes, report.keys_damaged});
-      if (--sum->missing == 0) {
-        answer(std::move(sum->metrics));
+    worker.driver()->repair(partition, [sum, count, partition, answer](const RepairReport& report) {
+      sum->repairs[partition] = report;
+      if (sum->repairs.size() == count) {
+        answer(std::move(*sum));
       }
     });
   }

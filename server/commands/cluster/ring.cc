@@ -297,16 +297,12 @@ void write_repairs(Call& call, session::RingMetrics& metrics,
     }
     return call.error(error);
   }
-  std::sort(metrics.repairs.begin(), metrics.repairs.end(),
-            [](const session::RepairSummary& a, const session::RepairSummary& b) {
-              return a.partition < b.partition;
-            });
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.repairs.size());
-  for (const session::RepairSummary& summary : metrics.repairs) {
+  for (const auto& [index, summary] : metrics.repairs) {
     reply.map(7);
-    session::write_number_field(reply, "partition", summary.partition);
-    session::write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
+    session::write_number_field(reply, "partition", index);
+    session::write_text_field(reply, "result", summary.ok ? "complete" : "incomplete");
     session::write_number_field(reply, "exchanges", summary.exchanges);
     session::write_number_field(reply, "keys_compared", summary.keys_compared);
     session::write_number_field(reply, "keys_repaired", summary.keys_repaired);

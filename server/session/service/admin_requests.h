@@ -1,11 +1,13 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "replication/keyspace/keyspace.h"
+#include "replication/ports/ports.h"
 #include "replication/ring/ring.h"
 #include "server/report/node_report.h"
 
@@ -33,17 +35,6 @@ struct TransferSummary {
   uint64_t bytes = 0;
 };
 
-/// The result of comparing a replica with the partition's other replicas, for RING REPAIR.
-struct RepairSummary {
-  uint16_t partition = 0;
-  bool is_complete = false;  // Whether every replica was verified and compared.
-  uint64_t exchanges = 0;    // The number of completed anti-entropy exchanges.
-  uint64_t keys_compared = 0;
-  uint64_t keys_repaired = 0;
-  uint64_t bytes = 0;
-  uint64_t keys_damaged = 0;  // The damaged keys that remain, counted once for each replica.
-};
-
 /// One member's result of RING BACKUP.
 struct BackupSummary {
   std::string node;
@@ -55,10 +46,10 @@ struct BackupSummary {
 struct RingMetrics {
   std::vector<report::HeldHints> hints;  // One entry for each target node.
   std::vector<TransferSummary> transfers;
-  std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
-  std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
-  uint64_t copies = 0;                 // The number of partition replicas on this node.
-  uint64_t data_bytes = 0;             // The total size of those replicas.
+  std::map<PartitionIndex, RepairReport> repairs;  // Filled only for RING REPAIR.
+  std::vector<BackupSummary> backups;              // Filled only for RING BACKUP.
+  uint64_t copies = 0;                             // The number of partition replicas on this node.
+  uint64_t data_bytes = 0;                         // The total size of those replicas.
 };
 
 struct SurveyAnswer {

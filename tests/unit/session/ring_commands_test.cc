@@ -73,7 +73,7 @@ TEST_F(RingCommandsTest, HelpAndSubcommandErrors) {
 
 class RingRepairTest : public testing::Test {
  protected:
-  void answer(std::vector<RepairSummary> repairs) {
+  void answer(std::map<PartitionIndex, RepairReport> repairs) {
     RingMetrics metrics_snapshot;
     metrics_snapshot.repairs = std::move(repairs);
     worker_.service().client().ring_metrics_done(worker_.service().repairs().back().first,
@@ -87,7 +87,7 @@ class RingRepairTest : public testing::Test {
 TEST_F(RingRepairTest, ReportsEachPartitionInOrder) {
   receive(session_, line("RING REPAIR"));
   EXPECT_EQ(worker_.service().repairs().back().second, std::nullopt);
-  answer({{9, false, 1, 20, 3, 700}, {4, true, 2, 0, 0, 128}});
+  answer({{9, {false, 1, 20, 3, 700}}, {4, {true, 2, 0, 0, 128}}});
   const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("partition")->integer, 4);
