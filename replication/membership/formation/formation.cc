@@ -215,6 +215,7 @@ bool Formation::may_omit_absent(const Closure& closure) const {
 }
 
 Result<> Formation::check_complete(const Closure& closure, const Promise& promised_to) const {
+  KINDRED_TRY(check_conflicts(closure));
   std::string names;
   for (const Address& address : closure.unheard) {
     names += (names.empty() ? "" : ", ") + address_text(address);
@@ -282,9 +283,6 @@ PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& pr
 
 FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us) const {
   const Closure around = closure(mono_us);
-  if (const Result<> checked = check_conflicts(around); !checked) {
-    return FormationWait{checked.error()};
-  }
   if (const Result<> checked = check_complete(around, promised_to); !checked) {
     return FormationWait{checked.error()};
   }

@@ -137,7 +137,7 @@ class Formation {
   /// Returns the Hello of the node that holds the promise, or else of the node at its last address.
   const Hello* founder_hello(const Promise& promise, uint64_t mono_us) const;
   bool may_omit_absent(const Closure& closure) const;
-  /// Fails if some nodes are still missing, and says which.
+  /// Fails if the nodes conflict, or if some are still missing.
   Result<> check_complete(const Closure& closure, const Promise& promised_to) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
