@@ -232,11 +232,11 @@ void render_hints(Call& call, session::RingMetrics& metrics) {
   const session::RingView view = session::ring_view(call);
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.hints.size());
-  for (const session::HintSummary& summary : metrics.hints) {
+  for (const report::HeldHints& summary : metrics.hints) {
     reply.map(5);
     session::write_text_field(reply, "node", view.name_of(summary.target));
     session::write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
-    session::write_number_field(reply, "hints", summary.hints);
+    session::write_number_field(reply, "hints", summary.count);
     session::write_number_field(reply, "bytes", summary.bytes);
     session::write_number_field(reply, "oldest_ms", summary.oldest_ms);
   }
@@ -297,16 +297,12 @@ void write_repairs(Call& call, session::RingMetrics& metrics,
     }
     return call.error(error);
   }
-  std::sort(metrics.repairs.begin(), metrics.repairs.end(),
-            [](const session::RepairSummary& a, const session::RepairSummary& b) {
-              return a.partition < b.partition;
-            });
   resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.repairs.size());
-  for (const session::RepairSummary& summary : metrics.repairs) {
+  for (const auto& [index, summary] : metrics.repairs) {
     reply.map(7);
-    session::write_number_field(reply, "partition", summary.partition);
-    session::write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
+    session::write_number_field(reply, "partition", index);
+    session::write_text_field(reply, "result", summary.ok ? "complete" : "incomplete");
     session::write_number_field(reply, "exchanges", summary.exchanges);
     session::write_number_field(reply, "keys_compared", summary.keys_compared);
     session::write_number_field(reply, "keys_repaired", summary.keys_repaired);

@@ -73,7 +73,7 @@ TEST_F(RingCommandsTest, HelpAndSubcommandErrors) {
 
 class RingRepairTest : public testing::Test {
  protected:
-  void answer(std::vector<RepairSummary> repairs) {
+  void answer(std::map<PartitionIndex, RepairReport> repairs) {
     RingMetrics metrics_snapshot;
     metrics_snapshot.repairs = std::move(repairs);
     worker_.service().client().ring_metrics_done(worker_.service().repairs().back().first,
@@ -87,7 +87,7 @@ class RingRepairTest : public testing::Test {
 TEST_F(RingRepairTest, ReportsEachPartitionInOrder) {
   receive(session_, line("RING REPAIR"));
   EXPECT_EQ(worker_.service().repairs().back().second, std::nullopt);
-  answer({{9, false, 1, 20, 3, 700}, {4, true, 2, 0, 0, 128}});
+  answer({{9, {false, 1, 20, 3, 700}}, {4, {true, 2, 0, 0, 128}}});
   const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("partition")->integer, 4);
@@ -176,7 +176,7 @@ TEST_F(RingChangesTest, ForceAndNowMayComeInAnyOrderAfterTheNodes) {
   receive(session_, line("RING REMOVE node-2 node-3 NOW FORCE"));
   EXPECT_EQ(asked().action, membership::RingChange::Action::kRecover);
   EXPECT_EQ(asked().lost, (std::vector<std::string>{"node-2", "node-3"}));
-  worker_.service().client().status_done(token(), "NOMAJORITY 1 of 3 members answered");
+  worker_.service().client().status_done(token(), make_error("NOMAJORITY 1 of 3 members answered"));
   EXPECT_EQ(sent(session_), "-NOMAJORITY 1 of 3 members answered\r\n");
 }
 
