@@ -20,7 +20,6 @@ class GossipWorld {
   GossipWorld(uint32_t nodes, membership::SwimConfig config, uint64_t prng_seed);
 
   uint32_t size() const { return static_cast<uint32_t>(nodes_.size()); }
-  uint64_t now_us() const { return now_us_; }
   void run_ms(uint64_t ms);
   /// Runs until `holds` returns true. Returns the elapsed milliseconds, or more than `ms_max` on
   /// timeout.

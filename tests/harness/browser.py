@@ -90,9 +90,6 @@ class Browser:
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
                                     {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
 
-    def screenshot(self, path):
-        self.driver.save_screenshot(str(path))
-
     def login(self, user, password):
         """Logs in, even if the cluster does not require it, and waits for success."""
         if not self.texts(".login"):

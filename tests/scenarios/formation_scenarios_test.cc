@@ -41,7 +41,6 @@ class FormationScenarios : public testing::Test {
   ClusterId cluster_of(std::size_t node) {
     return world_.machine(node).cluster_config()->cluster_id;
   }
-  std::string fatal_of(std::size_t node) { return world_.driver(node).fatal.value_or(""); }
   void set_seeds(std::size_t node, const Nodes& seeds) {
     world_.config(node).seeds.clear();
     for (const std::size_t seed : seeds) {

@@ -95,7 +95,6 @@ void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome*
   if (write_result != WriteResult::kAcked) {
     return;
   }
-  ++acked_;
   write.acked_us = now_us;
   write.applied = outcome->applied || write.kind == OpKind::kSet || write.is_put();
   write.integer = outcome->integer;

@@ -205,7 +205,6 @@ class Oracle {
   uint64_t highest_clock_ms() const { return highest_clock_ms_; }
   uint64_t lock_delay_ms_max() const { return lock_delay_ms_max_; }
 
-  uint64_t writes_acked() const { return acked_; }
   uint64_t siblings_max() const { return siblings_max_; }
 
  private:
@@ -271,7 +270,6 @@ class Oracle {
   std::map<Stamp, uint64_t> flush_stamps_;
   uint64_t lock_delay_ms_max_ = 0;
   uint64_t highest_clock_ms_ = 0;
-  uint64_t acked_ = 0;
   uint64_t siblings_max_ = 0;
 };
 

@@ -142,7 +142,6 @@ class Disk {
     }
     unsynced_.clear();
   }
-  bool is_synced() const { return unsynced_.empty(); }
 
   void erase_all() { restore_keys(std::vector<DiskRecord>(keys_.size())); }
   /// Simulates a clean shutdown by logging and syncing all visible records.

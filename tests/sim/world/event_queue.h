@@ -45,7 +45,6 @@ class EventQueue {
     return true;
   }
   size_t size() const { return heap_.size(); }
-  uint64_t events_run() const { return sequence_ - heap_.size(); }
 
  private:
   struct Item {

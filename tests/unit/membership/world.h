@@ -69,10 +69,6 @@ class World {
   void move(std::size_t node, std::size_t index);
   /// Gives the stopped node `to` a copy of another node's disk.
   void copy_disk(std::size_t from, std::size_t to) { nodes_[to].disk = nodes_[from].disk; }
-  /// Replaces the disk of a stopped node.
-  void set_disk(std::size_t node, membership::NodeRecord record) {
-    nodes_[node].disk = std::move(record);
-  }
   /// Freezes or resumes the node without closing its connections.
   void hang(std::size_t node, bool hangs);
   void set_partitioned(std::size_t a, std::size_t b, bool is_partitioned);

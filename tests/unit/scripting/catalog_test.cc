@@ -14,7 +14,6 @@ using namespace catalog;
 namespace {
 
 using Policy = Catalog::Policy;
-using Libraries = std::vector<std::shared_ptr<const Library>>;
 
 std::shared_ptr<const Library> library(const std::string& name,
                                        const std::vector<std::string>& functions) {

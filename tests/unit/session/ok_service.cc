@@ -105,12 +105,6 @@ struct OkService::Queued {
 OkService::OkService(session::SessionHub& hub) : hub_(hub), cluster_(make_cluster()) {}
 OkService::~OkService() = default;
 
-void OkService::set_address(std::string host, uint16_t port) {
-  auto cluster = std::make_shared<membership::ClusterConfig>(*cluster_);
-  cluster->members[0].client_address = {std::move(host), port};
-  cluster_ = std::move(cluster);
-}
-
 void OkService::submit(ClientToken token, const Operation& operation) {
   if (queue_.empty() && operation.modification != Modification::kProcedure) {
     return hub_.operation_done(token, execute(operation));

@@ -28,8 +28,6 @@ class OkService final : public session::NodeService {
   void set_step_ms(uint64_t step_ms) { step_ms_ = step_ms; }
   void set_ready(bool ready) { ready_ = ready; }
   bool stopped() const { return stopped_; }
-  /// Sets the client address that CLUSTER commands report for this node.
-  void set_address(std::string host, uint16_t port);
   std::vector<std::pair<std::string, std::string>>& directives() { return directives_; }
 
   void submit(ClientToken token, const Operation& operation) override;

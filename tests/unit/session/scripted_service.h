@@ -65,11 +65,7 @@ class ScriptedService final : public session::NodeService {
   session::SessionHub& client() { return client_; }
 
   void note_use(uint16_t, const KeyUse&) override {}
-  void await(ClientToken token, const Await& wait) override {
-    awaits_.emplace_back(token, wait);
-    awaits_.back().second.key.key = {};
-  }
-  std::vector<std::pair<ClientToken, Await>>& awaits() { return awaits_; }
+  void await(ClientToken, const Await&) override {}
 
   void count_keys(ClientToken token, DatabaseId) override { other_tokens_.push_back(token); }
   void keys_in_slot(ClientToken token, uint16_t, uint32_t) override {
@@ -159,8 +155,6 @@ class ScriptedService final : public session::NodeService {
   std::shared_ptr<const membership::ClusterConfig> cluster() override {
     return renewed_ != nullptr ? renewed_ : inner_.cluster();
   }
-  /// Replaces the cluster configuration with an equal copy.
-  void renew_config() { renewed_ = std::make_shared<membership::ClusterConfig>(*cluster()); }
   void add_remote_member() {
     auto next = std::make_shared<membership::ClusterConfig>(*cluster());
     next->members.push_back(next->members.back());
@@ -189,7 +183,6 @@ class ScriptedService final : public session::NodeService {
   OkService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;
-  std::vector<std::pair<ClientToken, Await>> awaits_;
   std::vector<std::pair<ClientToken, membership::RingChange>> ring_requests_;
   std::vector<std::pair<ClientToken, session::BackupRequest>> backups_;
   std::vector<std::pair<ClientToken, bool>> saves_;
