@@ -3,20 +3,20 @@ execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
   OUTPUT_VARIABLE kindred_commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
 
 # These history checkers share no code with the product, and have their own unit tests.
-set(order_sources
+set(history_checker_sources
   checkers/append_history.cc
   checkers/dependency_graph.cc
   checkers/linearizability.cc
   checkers/merge_checker.cc
   checkers/serial_history.cc)
-add_library(kindred_order STATIC ${order_sources})
+add_library(kindred_history_checkers STATIC ${history_checker_sources})
 
 file(GLOB sim_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   checkers/*.cc workloads/*.cc world/*.cc)
-list(REMOVE_ITEM sim_sources ${order_sources})
+list(REMOVE_ITEM sim_sources ${history_checker_sources})
 add_library(kindred_sim STATIC ${sim_sources})
 target_link_libraries(kindred_sim PUBLIC
-  kindred_calls kindred_protocol kindred_order kindred_resolvers)
+  kindred_calls kindred_protocol kindred_history_checkers kindred_resolvers)
 kindred_program(kindred-sim SOURCES main.cc progress.cc DEPENDS kindred_protocol kindred_sim)
 target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}")
 
@@ -24,9 +24,9 @@ add_test(NAME sim_smoke_test COMMAND kindred-sim --seeds 30 --seconds 10)
 set_tests_properties(sim_smoke_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_repeats_test COMMAND kindred-sim --seeds 20 --seconds 5 --twice)
 set_tests_properties(sim_repeats_test PROPERTIES TIMEOUT 120)
-add_test(NAME sim_contests_test
-  COMMAND kindred-sim --seeds 200 --seconds 5 --peaceful --clients counters)
-set_tests_properties(sim_contests_test PROPERTIES TIMEOUT 120)
+add_test(NAME sim_contention_test
+  COMMAND kindred-sim --seeds 200 --seconds 5 --no-faults --clients counters)
+set_tests_properties(sim_contention_test PROPERTIES TIMEOUT 120)
 add_test(NAME sim_addresses_test COMMAND kindred-sim --seeds 40 --seconds 20 --address-changes)
 set_tests_properties(sim_addresses_test PROPERTIES TIMEOUT 300)
 add_test(NAME sim_busy_disks_test COMMAND kindred-sim --seeds 40 --seconds 15 --busy-disks --clients all)

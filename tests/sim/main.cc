@@ -44,7 +44,7 @@ constexpr const char* kUsage =
     "  --sites, --no-sites         use several sites in all seeds, or none (default: a sixth)\n"
     "  --address-changes           also restart members at other addresses\n"
     "  --busy-disks                with --clients, replace all faults by long compactions\n"
-    "  --peaceful                  run only the seeds without faults\n"
+    "  --no-faults                 run only the seeds without faults\n"
     "  --keep-going                list failing seeds instead of stopping at the first\n"
     "  --resume FILE               save progress in FILE, and resume from it\n"
     "  --twice                     run each seed twice, and compare the runs\n"
@@ -93,8 +93,8 @@ std::optional<bool> with_sites;
 bool with_address_changes = false;
 /// Set by --busy-disks.
 bool with_busy_disks = false;
-/// Set by --peaceful, which runs only the seeds without faults.
-bool is_peaceful_only = false;
+/// Set by --no-faults, which runs only the seeds without faults.
+bool skips_faulty_seeds = false;
 
 /// The workloads chosen by --clients. In most seeds they replace the default clients.
 std::vector<Workload::Kind> workload_kinds;
@@ -183,7 +183,7 @@ void write_abort_note(int) {
 std::string run_seed(uint64_t seed, uint32_t seconds, Trace& trace, Probes& probes,
                      uint64_t* failed_at_us = nullptr) {
   const Plan plan = plan_of(seed, seconds);
-  if (is_peaceful_only && !plan.must_serve()) {
+  if (skips_faulty_seeds && !plan.must_serve()) {
     return {};
   }
   abort_note = "seed " + std::to_string(seed) + ": aborted\n";
@@ -256,27 +256,27 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
                                              "damage_repaired",
                                              "store_failed",
                                              "store_refused",
-                                             "store_in_trouble",
+                                             "store_during_disk_fault",
                                              "load_failed",
-                                             "disk_trouble",
+                                             "disk_fault",
                                              "flush",
                                              "wiped",
-                                             "outcast_replaced",
+                                             "stale_instance_replaced",
                                              "restored",
                                              "crash",
                                              "machine_crash",
-                                             "cut",
-                                             "cut_one_way",
+                                             "net_partition",
+                                             "net_partition_one_way",
                                              "founder_late",
-                                             "join_asked_in_cut",
-                                             "leave_asked_in_cut",
-                                             "copies_watched",
+                                             "join_asked_in_net_partition",
+                                             "leave_asked_in_net_partition",
+                                             "replicas_checked",
                                              "pause",
-                                             "doubt",
+                                             "link_reset",
                                              "clock_jump",
                                              "clock_wrong",
                                              "garbled",
-                                             "seed_mended",
+                                             "unreachable_seed_removed",
                                              "founder_crashed",
                                              "founder_lost_disk",
                                              "join_asked",
@@ -292,7 +292,7 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
                                              "pruned_key",
                                              "reap_emptied",
                                              "reap_waited",
-                                             "copies_changed"};
+                                             "n_changed"};
   bool all = true;
   const auto check = [&](const char* name) {
     auto place = probes.counts.find(name);
@@ -306,7 +306,7 @@ bool check_probes(const Probes& probes, uint32_t seconds) {
   }
   if (with_sites.value_or(true)) {
     for (const char* name :
-         {"wan_cut", "wan_cut_one_way", "site_crash", "joined_with_site", "left_with_site",
+         {"wan_outage", "wan_outage_one_way", "site_crash", "joined_with_site", "left_with_site",
           "lost_with_site", "local_in_outage", "session_atomic_read", "session_waited"}) {
       check(name);
     }
@@ -459,8 +459,8 @@ int main(int argc, char** argv) {
       sim::with_address_changes = true;
     } else if (name == "--busy-disks") {
       sim::with_busy_disks = true;
-    } else if (name == "--peaceful") {
-      sim::is_peaceful_only = true;
+    } else if (name == "--no-faults") {
+      sim::skips_faulty_seeds = true;
     } else if (name == "--clients") {
       if (!sim::select_workloads(value())) {
         std::string names;

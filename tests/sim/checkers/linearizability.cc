@@ -71,7 +71,7 @@ class Search {
  private:
   bool may_have_shown(const Call& reader) const;
   void apply_ttl(Cell& cell, const Call& call, uint64_t ttl_us) const;
-  bool apply(const Call& call, bool is_vague, std::vector<Cell>& cells) const;
+  bool apply(const Call& call, bool is_exempt, std::vector<Cell>& cells) const;
   bool apply(const Call& call, const Effect& effect, Cell& cell) const;
   std::vector<Choice> choices(const SearchState& prefix) const;
   bool take(const Choice& choice, SearchState& prefix) const;
@@ -178,8 +178,8 @@ bool Search::apply(const Call& call, const Effect& effect, Cell& cell) const {
   return false;
 }
 
-bool Search::apply(const Call& call, bool is_vague, std::vector<Cell>& cells) const {
-  if (is_vague) {
+bool Search::apply(const Call& call, bool is_exempt, std::vector<Cell>& cells) const {
+  if (is_exempt) {
     return true;
   }
   for (const Effect& effect : call.effects) {

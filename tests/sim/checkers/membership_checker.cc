@@ -111,7 +111,7 @@ void MembershipChecker::watch_replicas() {
                                       std::to_string(cluster_config->epoch));
       }
     }
-    cluster_.probes().add("copies_watched");
+    cluster_.probes().add("replicas_checked");
   }
 }
 

@@ -391,12 +391,12 @@ void Oracle::check_claims(uint32_t key, const CausalContext& context, const Seen
   }
 }
 
-void Oracle::check_replica_counts(uint32_t number, const ReplicaCounts& copies) {
+void Oracle::check_replica_counts(uint32_t number, const ReplicaCounts& counts) {
   const Write& write = writes_[number];
-  if (copies.held < copies.needed || copies.durable < copies.durable_needed) {
-    fail("acknowledged with " + std::to_string(copies.held) + " replicas of " +
-         std::to_string(copies.needed) + " needed, " + std::to_string(copies.durable) + " of " +
-         std::to_string(copies.durable_needed) + " synced: " + name(write));
+  if (counts.held < counts.needed || counts.durable < counts.durable_needed) {
+    fail("acknowledged with " + std::to_string(counts.held) + " replicas of " +
+         std::to_string(counts.needed) + " needed, " + std::to_string(counts.durable) + " of " +
+         std::to_string(counts.durable_needed) + " synced: " + name(write));
   }
 }
 

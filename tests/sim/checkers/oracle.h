@@ -173,7 +173,7 @@ class Oracle {
     writes_[number].taken_us = now_us;
     writes_[number].expire_at_ms = expire_at_ms;
   }
-  void check_replica_counts(uint32_t number, const ReplicaCounts& copies);
+  void check_replica_counts(uint32_t number, const ReplicaCounts& counts);
 
   /// Records the start of a FLUSHALL and returns its number.
   size_t flush_began(uint64_t now_us);

@@ -14,8 +14,8 @@ bool SiteChecker::has_started() {
   }
   const auto has_leader = [this](const KeyRef& key) {
     return std::ranges::any_of(cluster_.members(), [&](SimNode* node) {
-      ShardHost& host = node->shard_of_partition(key.partition);
-      return host.shard().leads(host.key_at(cluster_.key_index(key)).partition);
+      SimShardDriver& driver = node->shard_of_partition(key.partition);
+      return driver.shard().leads(driver.key_at(cluster_.key_index(key)).partition);
     });
   };
   const uint64_t now_us = cluster_.queue().now_us();
@@ -69,7 +69,9 @@ bool SiteChecker::is_degraded(uint32_t site) {
       return other != node &&
              !cluster_.membership_checker().believes_up(node->number(), other->id());
     };
-    const auto refuses_writes = [](ShardHost* host) { return !host->shard().accepts_writes(); };
+    const auto refuses_writes = [](SimShardDriver* driver) {
+      return !driver->shard().accepts_writes();
+    };
     return !node->all_bootstrapped() || std::ranges::any_of(nodes, is_missed) ||
            std::ranges::any_of(node->shards(), refuses_writes);
   });

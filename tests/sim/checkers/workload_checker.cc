@@ -269,7 +269,7 @@ void WorkloadChecker::check_merged(size_t workload, uint32_t key, const State& s
     }
   }
   left.types = types.size();
-  cluster_.probes().add("merges_judged");
+  cluster_.probes().add("merges_checked");
   if (const std::string defect = MergeChecker::check(std::move(changes), left, error_ms);
       !defect.empty()) {
     cluster_.oracle().fail("key " + std::to_string(key) + named(workload) + defect);
@@ -360,7 +360,7 @@ std::string WorkloadChecker::violation_in(size_t workload) {
 void WorkloadChecker::check() {
   const uint64_t now_us = cluster_.queue().now_us();
   for (size_t i = 0; i < histories_.size() && !cluster_.oracle().failed(); ++i) {
-    cluster_.probes().add("contest_judged");
+    cluster_.probes().add("workload_checked");
     const Workload& workload = cluster_.plan().workloads[i];
     if (workload.kind == Workload::Kind::kBank) {
       histories_[i].bank.check(cluster_, workload.first_key);

@@ -23,8 +23,8 @@ class CacheClient final : public WorkloadClient {
   void read_final_state() override {
     for (SimNode* node : cluster_.members()) {
       uint64_t bytes = 0;
-      for (ShardHost* host : node->shards()) {
-        bytes += host->shard().live_bytes(node->now());
+      for (SimShardDriver* driver : node->shards()) {
+        bytes += driver->shard().live_bytes(node->now());
       }
       if (bytes > plan().cache.maxmemory && node->count_is_exact) {
         cluster_.oracle().fail("node " + std::to_string(node->number()) + " ends over maxmemory");

@@ -27,7 +27,7 @@ void Client::count(Probes& probes) const {
   probes.add("unknown", unknown_);
   probes.add("reads", reads_);
   probes.add("scans", scans_);
-  probes.add("scans_whole", scans_whole_);
+  probes.add("scans_completed", scans_whole_);
 }
 
 Number Client::any_node() {
@@ -52,7 +52,8 @@ void Client::think() {
 /// In a run without faults, clients wait until all nodes serve and see each other, so that no
 /// request fails because the cluster is still starting.
 bool Client::may_begin() {
-  has_begun_ = has_begun_ || !(cluster_.plan().is_peaceful() || cluster_.plan().is_fault_free) ||
+  has_begun_ = has_begun_ ||
+               !(cluster_.plan().has_no_failures() || cluster_.plan().is_fault_free) ||
                (cluster_.all_see_each_other() &&
                 std::ranges::all_of(cluster_.members(), &SimNode::is_serving) &&
                 cluster_.site_checker().has_started());
@@ -289,7 +290,7 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
   if (dot == kNone) {
     return;
   }
-  ReplicaCounts copies;
+  ReplicaCounts counts;
   // The configured W is capped at the length of the preference list. The list is shorter while a
   // removed member has no successor, while the cluster has fewer than N nodes, and if a keyspace's
   // N is lowered to 2.
@@ -300,7 +301,7 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
   const auto configured = [cap](uint8_t number, uint8_t otherwise) {
     return number == QuorumSpec::kAsConfigured ? std::min(otherwise, cap) : number;
   };
-  copies.needed = std::max(configured(asked.quorum.w, plan.write_quorum(key)), asked.quorum.pw);
+  counts.needed = std::max(configured(asked.quorum.w, plan.write_quorum(key)), asked.quorum.pw);
   // A hint that expires, or whose node leaves, is dropped once the configured W primaries hold its
   // write, even if the request asked for a higher W. With enough clock skew a hint expires as soon
   // as it is created.
@@ -308,21 +309,21 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
       plan.hint_ttl_ms <=
       2 * static_cast<uint64_t>(plan.clock_skew_ms_max) + plan.request_timeout_ms;
   if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    copies.needed = std::min<uint32_t>(copies.needed, plan.size_of(plan.quorum.write, key));
+    counts.needed = std::min<uint32_t>(counts.needed, plan.size_of(plan.quorum.write, key));
   }
-  copies.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
+  counts.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
   if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    copies.durable_needed =
-        std::min<uint32_t>(copies.durable_needed, plan.size_of(plan.quorum.write, key));
+    counts.durable_needed =
+        std::min<uint32_t>(counts.durable_needed, plan.size_of(plan.quorum.write, key));
   }
   if (plan.is_local(key) || plan.changes_majority()) {
     // A local quorum is capped at the site's replicas, of which one may just have been removed.
     const uint32_t most = plan.changes_config() ? 1 : plan.sites.replicas_min;
-    copies.needed = std::min(copies.needed, most);
-    copies.durable_needed = std::min(copies.durable_needed, most);
+    counts.needed = std::min(counts.needed, most);
+    counts.durable_needed = std::min(counts.durable_needed, most);
   }
-  cluster_.count_replicas(key, dot, reply.outcome.dot.stamp, asked.at_us, &copies);
-  cluster_.oracle().check_replica_counts(asked.write, copies);
+  cluster_.count_replicas(key, dot, reply.outcome.dot.stamp, asked.at_us, &counts);
+  cluster_.oracle().check_replica_counts(asked.write, counts);
 }
 
 /// Checks that requests with the configured quorums succeed in a run without faults, even while
@@ -339,7 +340,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   constexpr uint64_t kSlowUs = 100'000;
   const uint64_t took_us = cluster_.queue().now_us() - asked_us;
   const uint64_t timeout_us = timeout_ms * 1000ULL;
-  const bool is_hasty = took_us < std::min(kSlowUs, timeout_us);
+  const bool is_early = took_us < std::min(kSlowUs, timeout_us);
   const Plan& plan = cluster_.plan();
   const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max +
                            plan.sites.round_trip_us_max() / 2;
@@ -353,7 +354,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
                        timeout_us >= messages * late_us + kSlowUs + (may_meet ? kMeetsAllUs : 0);
   const bool may_come_back =
       plan.n_change_every_ms != 0 || (plan.ring_change_every_ms != 0 && plan.reap_every_ms != 0);
-  if (is_failure && quorum.as_configured() && (is_hasty || is_hung) && !reply.is_lost &&
+  if (is_failure && quorum.as_configured() && (is_early || is_hung) && !reply.is_lost &&
       !reply.is_refused && !reply.is_early && plan.must_serve() &&
       (!may_come_back || cluster_.ring_operator().has_spare_replica(key))) {
     cluster_.oracle().fail(

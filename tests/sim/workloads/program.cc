@@ -43,10 +43,10 @@ ProgramRun::ProgramRun(SimNode& node, const Operation& request)
 }
 
 KeyRef ProgramRun::full_key(const KeyRef& name) const {
-  ShardHost& host = node_.shard_of_partition(partition_);
+  SimShardDriver& driver = node_.shard_of_partition(partition_);
   const SimCluster& cluster = node_.cluster();
-  return host.key_at(cluster.plan().key_in(
-      cluster.key_index(name), current_location(cluster.plan(), host.shard().cluster())));
+  return driver.key_at(cluster.plan().key_in(
+      cluster.key_index(name), current_location(cluster.plan(), driver.shard().cluster())));
 }
 
 /// Like the server's procedures, a program rolls back unless its keys are known to have migrated.

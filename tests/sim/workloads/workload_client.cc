@@ -82,7 +82,7 @@ bool WorkloadClient::may_begin() const {
   if (cluster_.plan().is_fault_free && !cluster_.site_checker().has_started()) {
     return false;
   }
-  return !cluster_.plan().is_peaceful() ||
+  return !cluster_.plan().has_no_failures() ||
          (now_us > kKnownUs && cluster_.all_see_each_other() &&
           cluster_.membership_checker().epochs_since(now_us - kKnownUs) == 0);
 }
@@ -176,8 +176,9 @@ bool WorkloadClient::avoids(const SimNode& node) const {
 Number WorkloadClient::choose_node() {
   std::vector<SimNode*> members = cluster_.entry_nodes();
   std::erase_if(members, [this](const SimNode* node) { return avoids(*node); });
-  const bool moves = home_ == 0 || !cluster_.plan().workload_keeps_node ||
-                     (cluster_.node(home_).is_outcast() && !cluster_.outcast().is_up());
+  const bool moves =
+      home_ == 0 || !cluster_.plan().workload_keeps_node ||
+      (cluster_.node(home_).is_stale_instance() && !cluster_.stale_instance().is_up());
   if (moves && !members.empty()) {
     home_ = members[prng_.below(members.size())]->number();
   }
@@ -226,7 +227,7 @@ void WorkloadClient::check_served(const Call& call, const Reply& reply, WriteRes
     return;
   }
   const uint64_t took_us = cluster_.queue().now_us() - call.began_us;
-  cluster_.probes().add("contest_calmed");
+  cluster_.probes().add("workload_fault_free");
   // A new leader may first have to reconcile a collection that other sites keep changing.
   const bool may_reconcile = std::ranges::any_of(workloads_, [&](size_t workload) {
     return type_of(workload) != kTypeString && plan.is_local(key_of(workload, 0));
@@ -254,9 +255,9 @@ void WorkloadClient::ask(size_t workload, Request request, std::vector<Effect> e
          const bool is_known = write_result == WriteResult::kAcked;
          const bool was_applied =
              write_result != WriteResult::kRefused && (!is_known || fill(ended, reply));
-         cluster_.probes().add(!was_applied ? "contest_refused"
-                               : is_known   ? "contest_acked"
-                                            : "contest_unknown");
+         cluster_.probes().add(!was_applied ? "workload_refused"
+                               : is_known   ? "workload_acked"
+                                            : "workload_unknown");
          ended.ended_us = is_known ? cluster_.queue().now_us() : Call::kNever;
          if (cluster_.trace().on()) {
            cluster_.trace().add(cluster_.queue().now_us(),

@@ -54,8 +54,8 @@ void BusyDisks::sample() {
 void BusyDisks::report(NodeId busy) {
   for (SimNode* node : cluster_.members()) {
     node->later(cluster_.plan().delay_us, [node, busy] {
-      for (ShardHost* host : node->shards()) {
-        host->shard().note_busy(busy, node->now());
+      for (SimShardDriver* driver : node->shards()) {
+        driver->shard().note_busy(busy, node->now());
       }
     });
   }

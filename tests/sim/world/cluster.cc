@@ -108,7 +108,7 @@ void SimCluster::start_nodes() {
 std::vector<SimNode*> SimCluster::members() {
   std::vector<SimNode*> result;
   for (auto& node : nodes_) {
-    if (!node->is_outcast() && operator_.is_wanted(node->number())) {
+    if (!node->is_stale_instance() && operator_.is_wanted(node->number())) {
       result.push_back(node.get());
     }
   }
@@ -117,8 +117,8 @@ std::vector<SimNode*> SimCluster::members() {
 
 std::vector<SimNode*> SimCluster::entry_nodes() {
   std::vector<SimNode*> result = members();
-  if (outcast().is_up()) {
-    result.push_back(&outcast());
+  if (stale_instance().is_up()) {
+    result.push_back(&stale_instance());
   }
   return result;
 }
@@ -126,7 +126,7 @@ std::vector<SimNode*> SimCluster::entry_nodes() {
 std::vector<SimNode*> SimCluster::nodes_of_site(uint32_t site) {
   std::vector<SimNode*> result;
   for (auto& node : nodes_) {
-    if (!node->is_outcast() && plan_.sites.of(node->number()) == site) {
+    if (!node->is_stale_instance() && plan_.sites.of(node->number()) == site) {
       result.push_back(node.get());
     }
   }
@@ -164,8 +164,8 @@ void SimCluster::run() {
     check_end();
   }
   for (auto& node : nodes_) {
-    for (ShardHost* host : node->shards()) {
-      collect_probes(host->shard());
+    for (SimShardDriver* driver : node->shards()) {
+      collect_probes(driver->shard());
     }
   }
   for (auto& client : clients) {
@@ -242,12 +242,12 @@ void SimCluster::ask_scan(Number number, const ScanRequest& request,
 }
 
 void SimCluster::count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_t since_us,
-                                ReplicaCounts* copies) {
+                                ReplicaCounts* counts) {
   const bool was_lost =
       lost_us_ >= since_us ||
       std::any_of(nodes_.begin(), nodes_.end(), [](const auto& node) { return node->is_lossy; });
   if (was_lost) {
-    copies->held = copies->durable = UINT32_MAX;
+    counts->held = counts->durable = UINT32_MAX;
     return;
   }
   for (auto& node : nodes_) {
@@ -264,8 +264,8 @@ void SimCluster::count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_
     // A node rightly discards a write that a flush has overtaken.
     const auto config = node->cluster_config();
     const bool is_flushed = config != nullptr && stamp <= config->flush_stamp;
-    copies->held += is_held || is_flushed ? 1 : 0;
-    copies->durable += is_durable || is_flushed ? 1 : 0;
+    counts->held += is_held || is_flushed ? 1 : 0;
+    counts->durable += is_durable || is_flushed ? 1 : 0;
   }
 }
 
@@ -356,10 +356,10 @@ bool SimCluster::has_gone(const Dot& dot) {
     return false;
   }
   for (auto& node : nodes_) {
-    for (ShardHost* host : node->shards()) {
-      const core::LocalReplicas& copies = host->shard().replicas();
-      for (uint32_t p = 0; p < copies.size(); ++p) {
-        if (is_owners(copies.at(static_cast<uint16_t>(p)))) {
+    for (SimShardDriver* driver : node->shards()) {
+      const core::LocalReplicas& replicas = driver->shard().replicas();
+      for (uint32_t p = 0; p < replicas.size(); ++p) {
+        if (is_owners(replicas.at(static_cast<uint16_t>(p)))) {
           return false;
         }
       }
@@ -424,7 +424,7 @@ std::string SimCluster::describe_unsettled() {
 void SimCluster::heal() {
   is_healing_ = true;
   network_.heal();
-  faults_.stop_outcast();
+  faults_.stop_stale_instance();
   if (trace_.on()) {
     trace_.add(queue_.now_us(), "healing");
   }
@@ -495,10 +495,10 @@ void SimCluster::exchange_everywhere() {
       break;
     }
     for (auto& node : nodes_) {
-      for (ShardHost* host : node->shards()) {
-        host->start_exchanges();
+      for (SimShardDriver* driver : node->shards()) {
+        driver->start_exchanges();
         if (plan_.reap_every_ms != 0 && (round == 1 || round == 3)) {
-          host->start_reaping();
+          driver->start_reaping();
         }
       }
     }
@@ -557,8 +557,8 @@ void SimCluster::reap_everywhere() {
   }
   for (int round = 0; round < 3 && !oracle_.failed(); ++round) {
     for (SimNode* node : members()) {
-      for (ShardHost* host : node->shards()) {
-        host->start_reaping();
+      for (SimShardDriver* driver : node->shards()) {
+        driver->start_reaping();
       }
     }
     const uint64_t until_us = queue_.now_us() + kSettleUs;
@@ -691,8 +691,8 @@ void SimCluster::check_end() {
     if (!node->idle()) {
       oracle_.fail("node " + std::to_string(node->number()) + " has work left over");
     }
-    for (ShardHost* host : node->shards()) {
-      const core::ShardMetrics& metrics = host->shard().metrics();
+    for (SimShardDriver* driver : node->shards()) {
+      const core::ShardMetrics& metrics = driver->shard().metrics();
       if (metrics.prepared_transactions != 0 || metrics.in_doubt_transactions != 0) {
         oracle_.fail("node " + std::to_string(node->number()) + " reports a prepared transaction");
       }
@@ -711,7 +711,7 @@ void SimCluster::check_end() {
 /// A shard is idle only if its logs are empty. Their records must be erased too, unless a fault may
 /// have interrupted the erasure.
 void SimCluster::check_logs() {
-  if (!plan_.is_peaceful()) {
+  if (!plan_.has_no_failures()) {
     return;
   }
   for (SimNode* node : members()) {
@@ -728,8 +728,8 @@ void SimCluster::check_logs() {
 void SimCluster::check_hints() {
   for (SimNode* node : members()) {
     uint64_t pending = 0;
-    for (ShardHost* host : node->shards()) {
-      pending += host->shard().hints().pending_count();
+    for (SimShardDriver* driver : node->shards()) {
+      pending += driver->shard().hints().pending_count();
     }
     Disk& disk = node->disk();
     for (uint32_t place = 0; place < disk.size(); ++place) {
@@ -751,11 +751,11 @@ void SimCluster::check_counts(const membership::ClusterConfig& cluster_config) {
     uint64_t counted_bytes = 0;
     uint64_t live_bytes = 0;
     const uint64_t now_ms = node->now().cluster_ms;
-    for (ShardHost* host : node->shards()) {
+    for (SimShardDriver* driver : node->shards()) {
       for (uint32_t p = 0; p < cluster_config.ring.partition_count(); ++p) {
-        counted += host->shard().replicas().at(static_cast<uint16_t>(p)).count.live(now_ms);
+        counted += driver->shard().replicas().at(static_cast<uint16_t>(p)).count.live(now_ms);
       }
-      counted_bytes += host->shard().live_bytes(node->now());
+      counted_bytes += driver->shard().live_bytes(node->now());
     }
     for (uint32_t i = 0; i < key_refs_.size(); ++i) {
       State state;

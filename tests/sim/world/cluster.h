@@ -59,12 +59,12 @@ class SimCluster {
   const std::vector<KeyRef>& keys() const { return key_refs_; }
   uint32_t key_index(const KeyRef& key) const;
   BusyDisks& busy_disks() { return busy_disks_; }
-  /// Returns the number of nodes without the outcast.
+  /// Returns the number of nodes without the stale instance.
   uint32_t node_count() const { return plan_.nodes + plan_.spare_nodes; }
   /// Returns the extra node that keeps running on the directory of a member that was replaced or
   /// removed. See Faults::keep_running().
-  SimNode& outcast() { return *nodes_.back(); }
-  /// Returns the nodes that clients take for members, which includes a running outcast.
+  SimNode& stale_instance() { return *nodes_.back(); }
+  /// Returns the nodes that clients take for members, which includes a running stale instance.
   std::vector<SimNode*> entry_nodes();
   SimNode& node(Number number) { return *nodes_[number - 1]; }
   bool is_healing() const { return is_healing_; }
@@ -82,7 +82,7 @@ class SimCluster {
   /// Counts the nodes that hold a dot. If a replica may have lost data since `since_us`, the counts
   /// are set to their maximum so that the check passes.
   void count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_t since_us,
-                      ReplicaCounts* copies);
+                      ReplicaCounts* counts);
   /// Records that the node may have lost acknowledged writes.
   void note_loss(SimNode& node);
   /// Records that the node may have lost acknowledged writes of one partition.

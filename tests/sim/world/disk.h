@@ -78,7 +78,7 @@ struct Backup {
 /// hints get higher indexes as they appear.
 class Disk {
  public:
-  explicit Disk(size_t keys) : copies_(keys), keys_(keys), synced_(keys) {}
+  explicit Disk(size_t keys) : first_hint_index_(keys), keys_(keys), synced_(keys) {}
 
   NodeFiles files;
 
@@ -97,10 +97,11 @@ class Disk {
       synced_.emplace_back();
       return static_cast<uint32_t>(keys_.size() - 1);
     }
-    return static_cast<uint32_t>(copies_ + static_cast<size_t>(known - hints_.begin()));
+    return static_cast<uint32_t>(first_hint_index_ + static_cast<size_t>(known - hints_.begin()));
   }
   uint32_t key_of(uint32_t disk_index) const {
-    return disk_index < copies_ ? disk_index : hints_[disk_index - copies_].first;
+    return disk_index < first_hint_index_ ? disk_index
+                                          : hints_[disk_index - first_hint_index_].first;
   }
   /// Reap round marks and log records are indexed like hints, under key numbers that no client key
   /// has.
@@ -118,7 +119,7 @@ class Disk {
     return internal_keys_[key_of(disk_index) - kInternalKeys];
   }
   NodeId target_of(uint32_t disk_index) const {
-    return disk_index < copies_ ? 0 : hints_[disk_index - copies_].second;
+    return disk_index < first_hint_index_ ? 0 : hints_[disk_index - first_hint_index_].second;
   }
 
   void log(uint32_t key, const DiskRecord& record) {
@@ -200,7 +201,7 @@ class Disk {
     uint32_t key = 0;
     DiskRecord record;
   };
-  size_t copies_;
+  size_t first_hint_index_;
   std::vector<std::pair<uint32_t, NodeId>> hints_;  // The key and target node of each hint.
   std::map<std::tuple<NodeId, uint16_t, uint64_t>, uint32_t> internal_places_;
   std::vector<KeyRef> internal_keys_;

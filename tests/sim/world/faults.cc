@@ -60,7 +60,7 @@ void Faults::start_later(SimNode& node, uint64_t delay_us) {
 /// An unreachable seed must have prevented cluster formation. Removes that seed and restarts the
 /// node, as an operator would.
 void Faults::remove_unreachable_seed() {
-  cluster_.probes().add("seed_mended");
+  cluster_.probes().add("unreachable_seed_removed");
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     SimNode& node = cluster_.node(number);
     if (node.cluster_config() != nullptr) {
@@ -150,14 +150,14 @@ void Faults::sync_disks() {
 }
 
 void Faults::cut() {
-  cluster_.probes().add("cut");
+  cluster_.probes().add("net_partition");
   Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   const Number one = any_node().number();
   const bool both_ways = !prng.one_in(3);
   const bool from_all = prng.one_in(2);
   const Number other = any_node().number();
   if (!both_ways && (from_all || one != other)) {
-    cluster_.probes().add("cut_one_way");
+    cluster_.probes().add("net_partition_one_way");
   }
   for (Number to = 1; to <= cluster_.node_count(); ++to) {
     if (to != one && (from_all || to == other)) {
@@ -191,7 +191,7 @@ void Faults::cut_wan() {
   Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   const auto site = static_cast<uint32_t>(prng.below(cluster_.plan().sites.count));
   const uint64_t how = prng.below(6);
-  cluster_.probes().add(how < 2 ? "wan_cut_one_way" : "wan_cut");
+  cluster_.probes().add(how < 2 ? "wan_outage_one_way" : "wan_outage");
   set_wan_cut(site, how != 0, how != 1);
   cluster_.queue().after(prng.between(100'000, (prng.one_in(3) ? 12 : 3) * kSecondUs),
                          [this, site] { set_wan_cut(site, false, false); });
@@ -211,10 +211,10 @@ void Faults::set_wan_cut(uint32_t site, bool outbound, bool inbound) {
     }
   }
   if (cluster_.trace().on()) {
-    cluster_.trace().add(cluster_.queue().now_us(), "WAN of site " + std::to_string(site) +
-                                                        ": outbound " +
-                                                        (outbound ? "cut" : "open") + ", inbound " +
-                                                        (inbound ? "cut" : "open"));
+    cluster_.trace().add(cluster_.queue().now_us(),
+                         "WAN of site " + std::to_string(site) + ": outbound " +
+                             (outbound ? "net_partition" : "open") + ", inbound " +
+                             (inbound ? "net_partition" : "open"));
   }
 }
 
@@ -378,17 +378,17 @@ void Faults::damage_record(SimNode& node) {
   }
   cluster_.probes().add("record_damaged");
   kept.is_damaged = true;
-  const auto host_of_key = [this, &node, key]() -> ShardHost& {
+  const auto driver_of_key = [this, &node, key]() -> SimShardDriver& {
     return node.shard_of_partition(cluster_.keys()[key].partition);
   };
-  cluster_.note_loss_of(node, host_of_key().key_at(key).partition);
+  cluster_.note_loss_of(node, driver_of_key().key_at(key).partition);
   node.is_lossy = true;
   // If no read finds the corruption first, a simulated scrub of the engine reports it.
-  node.later(2'000'000, [&node, key, host_of_key] {
+  node.later(2'000'000, [&node, key, driver_of_key] {
     if (node.disk().at(key).is_damaged) {
-      ShardHost& host = host_of_key();
-      host.shard().found_corrupt(host.key_at(key));
-      host.keep_ticking();
+      SimShardDriver& driver = driver_of_key();
+      driver.shard().found_corrupt(driver.key_at(key));
+      driver.keep_ticking();
     }
   });
 }
@@ -463,7 +463,7 @@ void Faults::break_disk() {
   const auto storage_fault = prng.one_in(2) ? StorageFault::kFull : StorageFault::kReadOnly;
   const uint64_t length_us = prng.between(100'000, prng.one_in(3) ? 6'000'000 : 1'500'000);
   if (node.is_ready() && node.disk_fault() == StorageFault::kNone) {
-    cluster_.probes().add("disk_trouble");
+    cluster_.probes().add("disk_fault");
     node.begin_disk_fault(storage_fault, length_us);
   }
 }
@@ -498,34 +498,35 @@ void Faults::keep_running(SimNode& stopped) {
   const bool reads_alone =
       plan.quorum.read == 1 || std::ranges::count(plan.rules, 1, &Keyspace::read) != 0;
   if (reads_alone || plan.has_sites() || plan.durability == Durability::kMemory ||
-      cluster_.outcast().is_up()) {
+      cluster_.stale_instance().is_up()) {
     return;
   }
-  cluster_.probes().add("outcast");
+  cluster_.probes().add("stale_instance");
   replaced_ |= uint64_t{1} << stopped.number();
-  cluster_.outcast().start_as(stopped);
+  cluster_.stale_instance().start_as(stopped);
   move_to_unused_address(stopped);
   resolve_seeds_later();
   Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   uint64_t delay_us = 0;
-  const auto after = [&, outcast = ++outcasts_](uint64_t pause_us, std::function<void()> step) {
-    cluster_.queue().after(delay_us += pause_us, [this, outcast, then = std::move(step)] {
-      if (outcast == outcasts_ && !cluster_.is_healing()) {
+  const auto after = [&, stale_instance = ++stale_instances_](uint64_t pause_us,
+                                                              std::function<void()> step) {
+    cluster_.queue().after(delay_us += pause_us, [this, stale_instance, then = std::move(step)] {
+      if (stale_instance == stale_instances_ && !cluster_.is_healing()) {
         then();
       }
     });
   };
-  cut_off_outcast(0, true);
+  cut_off_stale_instance(0, true);
   const uint64_t side = prng.next() & ~(uint64_t{1} << stopped.number());
-  after(prng.between(500'000, 7 * kSecondUs), [this, side] { cut_off_outcast(side, true); });
-  after(prng.between(kSecondUs, 6 * kSecondUs), [this] { cut_off_outcast(0, false); });
-  after(prng.below(3 * kSecondUs), [this] { stop_outcast(); });
+  after(prng.between(500'000, 7 * kSecondUs), [this, side] { cut_off_stale_instance(side, true); });
+  after(prng.between(kSecondUs, 6 * kSecondUs), [this] { cut_off_stale_instance(0, false); });
+  after(prng.below(3 * kSecondUs), [this] { stop_stale_instance(); });
 }
 
-/// Separates the outcast and the nodes whose bits are set in `side` from the others. All other
-/// network partitions end.
-void Faults::cut_off_outcast(uint64_t side, bool is_cut) {
-  const Number last = cluster_.outcast().number();
+/// Separates the stale instance and the nodes whose bits are set in `side` from the others. All
+/// other network partitions end.
+void Faults::cut_off_stale_instance(uint64_t side, bool is_cut) {
+  const Number last = cluster_.stale_instance().number();
   const auto is_inside = [&](Number number) { return number == last || (side >> number & 1) != 0; };
   for (Number from = 1; from <= last; ++from) {
     for (Number to = 1; to <= last; ++to) {
@@ -538,20 +539,20 @@ void Faults::cut_off_outcast(uint64_t side, bool is_cut) {
   }
 }
 
-void Faults::stop_outcast() {
-  if (cluster_.outcast().is_up()) {
-    cluster_.outcast().stop(false);
+void Faults::stop_stale_instance() {
+  if (cluster_.stale_instance().is_up()) {
+    cluster_.stale_instance().stop(false);
   }
 }
 
 bool Faults::expects_exit(SimNode& node, std::string_view error) {
   const bool is_duplicate = error.find("is already running at") != std::string_view::npos;
-  if (node.is_outcast() && (is_duplicate || error == membership::kDirectoryReplaced)) {
-    cluster_.probes().add(is_duplicate ? "outcast_duplicate" : "outcast_replaced");
-    node.later(0, [this] { stop_outcast(); });
+  if (node.is_stale_instance() && (is_duplicate || error == membership::kDirectoryReplaced)) {
+    cluster_.probes().add(is_duplicate ? "stale_instance_duplicate" : "stale_instance_replaced");
+    node.later(0, [this] { stop_stale_instance(); });
     return true;
   }
-  // A member that still reaches the outcast takes the replacement for a copy.
+  // A member that still reaches the stale instance takes the replacement for a copy.
   if (is_duplicate && (replaced_ >> node.number() & 1) != 0) {
     node.later(0, [this, &node] {
       end_process(node, false, false);
@@ -669,7 +670,7 @@ void Faults::reset_connection() {
   SimNode& node = any_node();
   SimNode& other = any_node();
   if (&node != &other && node.is_up()) {
-    cluster_.probes().add("doubt");
+    cluster_.probes().add("link_reset");
     cluster_.membership_checker().fault(node.number(), other.number());
     cluster_.network().reset_link(node.number(), other.number());
   }

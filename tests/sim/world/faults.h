@@ -24,12 +24,13 @@ class Faults {
   /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
   void refresh_loss();
   bool has_damaged_pages();
-  /// Lets the directory of a node that has just stopped run on as the outcast, if the plan allows
-  /// it. The outcast has clients, and is first cut off alone and then together with some members.
-  /// The node itself gets a new address.
+  /// Lets the directory of a node that has just stopped run on as the stale instance, if the plan
+  /// allows it. The stale instance has clients, and is first cut off alone and then together with
+  /// some members. The node itself gets a new address.
   void keep_running(SimNode& stopped);
-  void stop_outcast();
-  /// Returns true, and ends the process, if an outcast or its replacement may exit with this error.
+  void stop_stale_instance();
+  /// Returns true, and ends the process, if a stale instance or its replacement may exit with this
+  /// error.
   bool expects_exit(SimNode& node, std::string_view error);
 
  private:
@@ -55,7 +56,7 @@ class Faults {
   void damage_pages();
   void restore_later(SimNode& node);
   void wipe(SimNode& node, bool keeps_running = false);
-  void cut_off_outcast(uint64_t side, bool is_cut);
+  void cut_off_stale_instance(uint64_t side, bool is_cut);
   void move_to_unused_address(SimNode& node);
   void resolve_seeds_later();
   std::vector<SimNode*> choose_movers();
@@ -71,8 +72,9 @@ class Faults {
 
   SimCluster& cluster_;
   uint32_t addresses_used_ = 0;
-  uint64_t replaced_ = 0;  // Has a bit for the number of each node that left an outcast behind.
-  uint32_t outcasts_ = 0;
+  uint64_t replaced_ =
+      0;  // Has a bit for the number of each node that left a stale instance behind.
+  uint32_t stale_instances_ = 0;
   bool is_flushing_ = false;
   bool has_lost_founder_ = false;
 };

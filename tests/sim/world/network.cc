@@ -130,7 +130,7 @@ void Network::reset_link(Number from, Number to) {
 }
 
 void Network::process_ended(Number number, bool with_machine) {
-  for (Number other = 1; other <= cluster_.outcast().number(); ++other) {
+  for (Number other = 1; other <= cluster_.stale_instance().number(); ++other) {
     Link& own = links_[number][other];
     own.state = State::kUndialled;
     ++own.version;

@@ -42,7 +42,7 @@ SimNode::SimNode(SimCluster& cluster, Number number, uint32_t shard_count)
       mail_us_(shard_count, 0),
       reader_(cluster.plan().partitions) {}
 
-bool SimNode::is_outcast() const {
+bool SimNode::is_stale_instance() const {
   return number_ > cluster_.node_count();
 }
 
@@ -75,8 +75,8 @@ bool SimNode::note(const std::string& text) const {
 
 void SimNode::stop(bool with_machine) {
   note(with_machine ? "stops with its machine" : "stops");
-  for (ShardHost* host : shards()) {
-    cluster_.collect_probes(host->shard());
+  for (SimShardDriver* driver : shards()) {
+    cluster_.collect_probes(driver->shard());
   }
   ++incarnation;
   is_stopping_ = false;
@@ -86,8 +86,8 @@ void SimNode::stop(bool with_machine) {
   routing_.reset();
   cluster_config_.reset();
   std::fill(mail_us_.begin(), mail_us_.end(), 0);
-  for (auto& host : shards_) {
-    host.reset();
+  for (auto& driver : shards_) {
+    driver.reset();
   }
   // A random prefix of the pending node records has reached the disk.
   std::deque<std::string>& pending = disk_.files.pending;
@@ -111,17 +111,17 @@ void SimNode::stop(bool with_machine) {
 void SimNode::stop_cleanly(const std::function<void()>& stopped) {
   note("is asked to stop");
   is_stopping_ = true;
-  for (ShardHost* host : shards()) {
-    host->shard().drain();
-    later(0, [host] { host->keep_ticking(); });
+  for (SimShardDriver* driver : shards()) {
+    driver->shard().drain();
+    later(0, [driver] { driver->keep_ticking(); });
   }
   const uint64_t timeout_us = (cluster_.plan().request_timeout_ms + 500) * 1000ULL;
   wait_for_end(cluster_.queue().now_us() + timeout_us, stopped);
 }
 
 void SimNode::wait_for_end(uint64_t until_us, const std::function<void()>& stopped) {
-  const bool is_busy = std::any_of(shards_.begin(), shards_.end(), [](const auto& host) {
-    return host != nullptr && host->shard().operations_in_flight() != 0;
+  const bool is_busy = std::any_of(shards_.begin(), shards_.end(), [](const auto& driver) {
+    return driver != nullptr && driver->shard().operations_in_flight() != 0;
   });
   if (is_busy && cluster_.queue().now_us() < until_us) {
     return later(10'000, [this, until_us, stopped] { wait_for_end(until_us, stopped); });
@@ -154,11 +154,11 @@ void SimNode::post(uint8_t shard, std::function<void()> action) {
   later(mail_us_[shard] - now_us, std::move(action));
 }
 
-std::vector<ShardHost*> SimNode::shards() {
-  std::vector<ShardHost*> there;
-  for (auto& host : shards_) {
-    if (host != nullptr) {
-      there.push_back(host.get());
+std::vector<SimShardDriver*> SimNode::shards() {
+  std::vector<SimShardDriver*> there;
+  for (auto& driver : shards_) {
+    if (driver != nullptr) {
+      there.push_back(driver.get());
     }
   }
   return there;
@@ -419,9 +419,9 @@ KeyRef SimNode::key_at(uint32_t disk_index) const {
 }
 
 /// A replica that is being erased counts as having lost data until it is bootstrapped again.
-void SimNode::note_emptying(const core::LocalReplicas& copies) {
-  for (uint32_t p = 0; p < copies.size(); ++p) {
-    if (copies.at(static_cast<uint16_t>(p)).missed_round != 0) {
+void SimNode::note_emptying(const core::LocalReplicas& replicas) {
+  for (uint32_t p = 0; p < replicas.size(); ++p) {
+    if (replicas.at(static_cast<uint16_t>(p)).missed_round != 0) {
       is_lossy = true;
       cluster_.note_loss_of(*this, static_cast<uint16_t>(p));
     }
@@ -434,8 +434,8 @@ std::string SimNode::name_of(NodeId node) const {
 }
 
 bool SimNode::all_bootstrapped() {
-  return is_ready() && std::all_of(shards_.begin(), shards_.end(), [](const auto& host) {
-           return host->bootstrapping_replicas() == 0;
+  return is_ready() && std::all_of(shards_.begin(), shards_.end(), [](const auto& driver) {
+           return driver->bootstrapping_replicas() == 0;
          });
 }
 
@@ -447,8 +447,8 @@ bool SimNode::has_vote() const {
 
 bool SimNode::idle() {
   return is_ready() && (routing_ == nullptr || routing_->is_idle()) &&
-         std::all_of(shards_.begin(), shards_.end(), [](const auto& host) {
-           return host->shard().operations_in_flight() == 0 && !host->shard().needs_tick();
+         std::all_of(shards_.begin(), shards_.end(), [](const auto& driver) {
+           return driver->shard().operations_in_flight() == 0 && !driver->shard().needs_tick();
          });
 }
 
@@ -461,7 +461,7 @@ Address SimNode::address_of(Number number) {
 }
 
 Number SimNode::number_at(const Address& address) const {
-  for (Number number = 1; number <= cluster_.outcast().number(); ++number) {
+  for (Number number = 1; number <= cluster_.stale_instance().number(); ++number) {
     if (cluster_.node(number).address() == address) {
       return number;
     }
@@ -539,9 +539,9 @@ NodeRecord SimNode::boot() {
   situation.engine = kEngine;
   situation.engine_persistent = durability != Durability::kMemory;
   situation.engine_had_data = files.boot.has_value();
-  const bool has_other_copies =
+  const bool has_other_replicas =
       record.cluster_config != nullptr && record.cluster_config->ring.list_length() > 1;
-  if (has_other_copies && !record.replicas_bootstrapping &&
+  if (has_other_replicas && !record.replicas_bootstrapping &&
       sync::replicas_need_bootstrap(situation)) {
     record.replicas_bootstrapping = true;
     encode_node_record(record, &files.record);
@@ -580,10 +580,10 @@ void SimNode::note_clock() {
 
 void SimNode::after_membership_step() {
   cluster_.oracle().note_clock_error(membership_->clock_error_ms());
-  for (const auto& host : shards_) {
-    if (host != nullptr) {
-      host->shard().set_knows_time(membership_->knows_time());
-      host->shard().set_measured_clock_error(membership_->clock_error_ms());
+  for (const auto& driver : shards_) {
+    if (driver != nullptr) {
+      driver->shard().set_knows_time(membership_->knows_time());
+      driver->shard().set_measured_clock_error(membership_->clock_error_ms());
     }
   }
   if (is_ready()) {
@@ -751,7 +751,7 @@ void SimNode::install_in_shard(uint8_t shard,
     if (plan.seed % 11 == 6) {
       config.loading_bytes_max = 0;  // Replicas refuse writes, as they do when short of memory.
     }
-    shards_[shard] = std::make_unique<ShardHost>(*this, config);
+    shards_[shard] = std::make_unique<SimShardDriver>(*this, config);
   }
   shards_[shard]->set_cluster(cluster_config, fresh);
   shards_[shard]->shard().set_admitted(is_admitted);
@@ -943,8 +943,8 @@ void SimNode::change_done(uint64_t token, const Result<uint64_t>& result) {
 
 void SimNode::left(std::string_view why, bool restarts_empty) {
   note("leaves: " + std::string(why));
-  if (is_outcast()) {
-    cluster_.probes().add("outcast_removed");
+  if (is_stale_instance()) {
+    cluster_.probes().add("stale_instance_removed");
     return later(0, [this] { stop(false); });
   }
   is_leaving_ = true;

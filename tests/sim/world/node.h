@@ -16,7 +16,7 @@
 #include "tests/sim/world/losses.h"
 #include "tests/sim/world/network.h"
 #include "tests/sim/world/routing.h"
-#include "tests/sim/world/shard_host.h"
+#include "tests/sim/world/shard_driver.h"
 
 namespace kindred::sim {
 
@@ -67,10 +67,10 @@ class SimNode final : public membership::MembershipPorts {
 
   SimCluster& cluster() { return cluster_; }
   Number number() const { return number_; }
-  bool is_outcast() const;
-  /// Returns the number of the node whose name this one has. Only the outcast has another's.
+  bool is_stale_instance() const;
+  /// Returns the number of the node whose name this one has. Only the stale instance has another's.
   Number namesake() const { return namesake_; }
-  /// Starts the outcast with the name, address, clock and disk of a stopped node.
+  /// Starts the stale instance with the name, address, clock and disk of a stopped node.
   void start_as(SimNode& stopped);
   /// Returns the node's id, or 0 if it has none yet.
   NodeId id() const { return membership_ ? membership_->self() : 0; }
@@ -98,7 +98,7 @@ class SimNode final : public membership::MembershipPorts {
   /// A member's number as text, for the trace.
   std::string name_of(NodeId node) const;
   KeyRef key_at(uint32_t disk_index) const;
-  void note_emptying(const core::LocalReplicas& copies);
+  void note_emptying(const core::LocalReplicas& replicas);
   bool all_bootstrapped();
   /// Returns true if the configuration lists the node's current data directory, and no longer as a
   /// replacement.
@@ -117,11 +117,11 @@ class SimNode final : public membership::MembershipPorts {
   /// Returns the shard of a partition. Partitions of the same slots share a shard in all keyspace
   /// layers.
   size_t index_of_partition(uint16_t partition) const;
-  ShardHost& shard_of_partition(uint16_t partition) {
+  SimShardDriver& shard_of_partition(uint16_t partition) {
     return *shards_[index_of_partition(partition)];
   }
   /// Returns the shards that have started. Once the node is ready, that is all of them.
-  std::vector<ShardHost*> shards();
+  std::vector<SimShardDriver*> shards();
   const std::vector<membership::Address>& seeds() const { return seeds_; }
   void set_seeds(std::vector<membership::Address> seeds) { seeds_ = std::move(seeds); }
 
@@ -258,7 +258,7 @@ class SimNode final : public membership::MembershipPorts {
   std::map<NodeId, Number> peers_;
   std::map<NodeId, membership::Address> peer_addresses_;
   /// Each is null until a configuration is installed.
-  std::vector<std::unique_ptr<ShardHost>> shards_;
+  std::vector<std::unique_ptr<SimShardDriver>> shards_;
   std::vector<uint64_t> mail_us_;  // When the last message posted to each shard arrives.
   uint32_t installs_missing_ = 0;
   /// Data frames that arrived before the first configuration was installed.

@@ -56,9 +56,9 @@ void Operator::look_at_replacements() {
 void Operator::look_at_keyspaces() {
   cluster_.queue().after(kLookUs, [this] { look_at_keyspaces(); });
   const uint64_t now_us = cluster_.queue().now_us();
-  if (now_us >= next_copies_us_ && !cluster_.is_healing() && !is_changing_copies_) {
-    next_copies_us_ = now_us + cluster_.prng(RandomPurpose::kKeyspaces).between(200, 1'800) *
-                                   cluster_.plan().n_change_every_ms;
+  if (now_us >= next_n_change_us_ && !cluster_.is_healing() && !is_changing_n_) {
+    next_n_change_us_ = now_us + cluster_.prng(RandomPurpose::kKeyspaces).between(200, 1'800) *
+                                     cluster_.plan().n_change_every_ms;
     change_replica_count();
   }
 }
@@ -74,7 +74,7 @@ void Operator::change_replica_count() {
   }
   const auto key = static_cast<uint32_t>(prng.below(cluster_.keys().size()));
   constexpr uint8_t kResponses[] = {0, 2, 2, 3, 4, 5};
-  const uint8_t copies = kResponses[prng.below(std::size(kResponses))];
+  const uint8_t replicas = kResponses[prng.below(std::size(kResponses))];
   const bool is_around = prng.one_in(3);
   const bool has_fewest_quorums = prng.one_in(2);
   const uint64_t which = prng.next();
@@ -87,14 +87,14 @@ void Operator::change_replica_count() {
     row.has_registers = true;
     row.resolver = kResolverLww;
   }
-  row.replicas = copies;
+  row.replicas = replicas;
   // Without its own N, the keyspace may inherit a larger one, and these quorums would not overlap.
   if (cluster_.plan().has_sites()) {
-    row.replicas = copies == 2 ? 6 : copies;  // Every site keeps a replica.
-  } else if (has_fewest_quorums && copies != 0) {
-    row.read = row.write = static_cast<uint8_t>(copies / 2 + 1);
+    row.replicas = replicas == 2 ? 6 : replicas;  // Every site keeps a replica.
+  } else if (has_fewest_quorums && replicas != 0) {
+    row.read = row.write = static_cast<uint8_t>(replicas / 2 + 1);
   }
-  is_changing_copies_ = true;
+  is_changing_n_ = true;
   if (cluster_.trace().on()) {
     cluster_.trace().add(cluster_.queue().now_us(), "the operator wants " + keyspace_text(row));
   }
@@ -106,8 +106,8 @@ void Operator::change_replica_count() {
                        : Result<>(make_error("ERR too many keyspaces"));
           },
           [this](const std::string& error, uint64_t) {
-            is_changing_copies_ = false;
-            cluster_.probes().add(error.empty() ? "copies_changed" : "copies_change_refused");
+            is_changing_n_ = false;
+            cluster_.probes().add(error.empty() ? "n_changed" : "n_change_refused");
           });
 }
 
@@ -194,10 +194,10 @@ std::string Operator::describe_pending() const {
   for (const Number number : of_role(Role::kGoing)) {
     open += roles_[number].has_pending_request ? ", asked" : "";
     open += ", node " + std::to_string(number) + " is leaving";
-    for (ShardHost* host : cluster_.node(number).shards()) {
-      open += host->shard().is_ready_to_leave() ? " and ready to stop" : "";
-      open += ", " + std::to_string(host->shard().transfers().size()) + " transfers, " +
-              std::to_string(host->shard().hints().pending_count()) + " hints";
+    for (SimShardDriver* driver : cluster_.node(number).shards()) {
+      open += driver->shard().is_ready_to_leave() ? " and ready to stop" : "";
+      open += ", " + std::to_string(driver->shard().transfers().size()) + " transfers, " +
+              std::to_string(driver->shard().hints().pending_count()) + " hints";
     }
   }
   for (const Number number : of_role(Role::kDead)) {
@@ -258,9 +258,9 @@ void Operator::begin_change() {
   if (what < 5 && !out.empty()) {
     cluster_.probes().add("join_asked");
     if (cluster_.network().any_cut()) {
-      cluster_.probes().add("join_asked_in_cut");
+      cluster_.probes().add("join_asked_in_net_partition");
     }
-    if (cluster_.plan().is_peaceful() && prng.one_in(2)) {
+    if (cluster_.plan().has_no_failures() && prng.one_in(2)) {
       const bool by_themselves = !prng.one_in(3);
       for (const Number number : out) {
         add(number, by_themselves);
@@ -281,10 +281,10 @@ void Operator::begin_change() {
   if (!can_spare(chosen)) {
     return;
   }
-  if (what < 8 || cluster_.plan().is_peaceful()) {
+  if (what < 8 || cluster_.plan().has_no_failures()) {
     cluster_.probes().add("leave_asked");
     if (cluster_.network().any_cut()) {
-      cluster_.probes().add("leave_asked_in_cut");
+      cluster_.probes().add("leave_asked_in_net_partition");
     }
     roles_[chosen].role = Role::kGoing;
     cluster_.membership_checker().fault_of(chosen);

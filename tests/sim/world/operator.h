@@ -85,8 +85,8 @@ class Operator {
   bool is_clearing_ = false;
   uint64_t next_change_us_ = 0;
   uint64_t late_join_until_us_ = 0;
-  uint64_t next_copies_us_ = 0;
-  bool is_changing_copies_ = false;
+  uint64_t next_n_change_us_ = 0;
+  bool is_changing_n_ = false;
 };
 
 }  // namespace kindred::sim

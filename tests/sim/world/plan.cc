@@ -342,7 +342,7 @@ void add_ring_changes(Plan& plan) {
   Prng prng(plan.seed * 2 + 101);
   plan.ring_change_every_ms = static_cast<uint32_t>(prng.between(1'000, 5'000));
   plan.spare_nodes = static_cast<uint32_t>(prng.between(1, 3));
-  if (plan.is_peaceful() && prng.one_in(2)) {
+  if (plan.has_no_failures() && prng.one_in(2)) {
     // Grow the cluster from one or two nodes, which is fewer than N.
     plan.formation = Formation::kTogether;
     plan.nodes = static_cast<uint32_t>(prng.between(1, 2));
@@ -352,7 +352,7 @@ void add_ring_changes(Plan& plan) {
   for (uint32_t i = 0; i < plan.spare_nodes; ++i) {
     plan.shards.push_back(prng.one_in(3) ? 2 : 1);
   }
-  if (plan.is_peaceful() && prng.one_in(2)) {
+  if (plan.has_no_failures() && prng.one_in(2)) {
     // With longer delays, slow messages and disks could excuse almost any timeout.
     plan.slow_us_max = 30'000;
     plan.stall_us_max = 30'000;
@@ -380,7 +380,7 @@ std::string describe(const Plan& plan) {
              number("healthy_sites", plan.sites.are_healthy ? 1 : 0);
   }
   return sites + number("nodes", plan.nodes) +
-         number("founding", static_cast<uint64_t>(plan.formation)) + number("Q", plan.partitions) +
+         number("formation", static_cast<uint64_t>(plan.formation)) + number("Q", plan.partitions) +
          number("groups", plan.log_groups) + number("regroup", plan.regroup_every_ms) +
          number("R", plan.quorum.read) + number("W", plan.quorum.write) +
          number("sloppy", static_cast<uint64_t>(plan.quorum.sloppy)) +
@@ -389,26 +389,27 @@ std::string describe(const Plan& plan) {
          number("timeout_ms", plan.request_timeout_ms) + number("drop", plan.drop_chance) +
          number("duplicate", plan.duplicate_chance) + number("garble", plan.garble_chance) +
          number("skew_ms", static_cast<uint64_t>(plan.clock_skew_ms_max)) +
-         number("cut", plan.net_partition_every_ms) + number("crash", plan.crash_every_ms) +
-         number("stop", plan.stop_every_ms) + number("machine_crash", plan.machine_crash_every_ms) +
+         number("net_partition", plan.net_partition_every_ms) +
+         number("crash", plan.crash_every_ms) + number("stop", plan.stop_every_ms) +
+         number("machine_crash", plan.machine_crash_every_ms) +
          number("lossy", plan.lossy_every_ms) + number("page_damage", plan.page_damage_every_ms) +
          number("pause", plan.pause_every_ms) + number("hangs", plan.hangs ? 1 : 0) +
-         number("doubt", plan.link_reset_every_ms) +
+         number("link_reset", plan.link_reset_every_ms) +
          number("address_change", plan.address_change_every_ms) +
          number("flush", plan.flush_every_ms) + number("ring_change", plan.ring_change_every_ms) +
-         number("copies_change", plan.n_change_every_ms) + number("spare", plan.spare_nodes) +
-         number("disk_trouble", plan.disk_fault_every_ms) +
+         number("n_change", plan.n_change_every_ms) + number("spare", plan.spare_nodes) +
+         number("disk_fault", plan.disk_fault_every_ms) +
          number("load_failure", plan.load_failure_chance) +
          number("store_failure", plan.store_failure_chance) +
          number("store_refusal", plan.store_refusal_chance) + number("rules", plan.rules.size()) +
          number("exchange", plan.exchange_every_ms) +
          number("heals_by_exchange", plan.heals_by_exchange ? 1 : 0) +
-         number("contests", plan.workloads.size()) +
-         number("contest_clients", plan.workload_clients) +
-         number("contest_think_us", plan.workload_think_us_max) +
-         number("contest_keeps_node", plan.workload_keeps_node ? 1 : 0) +
-         number("rush_percent", plan.burst_percent) + number("places", plan.key_locations) +
-         number("lock_ms", plan.lock_ms_max) + number("calmed", plan.is_fault_free ? 1 : 0) +
+         number("workloads", plan.workloads.size()) +
+         number("workload_clients", plan.workload_clients) +
+         number("workload_think_us", plan.workload_think_us_max) +
+         number("workload_keeps_node", plan.workload_keeps_node ? 1 : 0) +
+         number("burst_percent", plan.burst_percent) + number("key_locations", plan.key_locations) +
+         number("lock_ms", plan.lock_ms_max) + number("fault_free", plan.is_fault_free ? 1 : 0) +
          number("reap", plan.reap_every_ms) + number("grace_ms", plan.tombstone_grace_ms);
 }
 
@@ -492,8 +493,8 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
   }
   plan.workload_clients = static_cast<uint32_t>(prng.between(4, 8));
   plan.workload_think_us_max = prng.one_in(3) ? 8'000 : prng.between(30'000, 100'000);
-  const uint32_t rush_percent = plan.workload_think_us_max < 10'000 ? 3 : 15;
-  plan.burst_percent = prng.one_in(50) ? 100 : rush_percent;
+  const uint32_t burst_percent = plan.workload_think_us_max < 10'000 ? 3 : 15;
+  plan.burst_percent = prng.one_in(50) ? 100 : burst_percent;
   plan.jobs_max = static_cast<uint32_t>(prng.one_in(50) ? 2 * types::PagingLimits().elements_min
                                                         : prng.between(4, 24));
   plan.workload_keeps_node = prng.one_in(2);

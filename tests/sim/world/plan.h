@@ -262,7 +262,7 @@ struct Plan {
     return ring_change_every_ms != 0 || n_change_every_ms != 0 || key_locations > 1;
   }
   /// Returns true if no node, connection or disk fails. The membership may still change.
-  bool is_peaceful() const {
+  bool has_no_failures() const {
     return net_partition_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
            link_reset_every_ms == 0 && address_change_every_ms == 0 && store_failure_chance == 0 &&
@@ -279,7 +279,7 @@ struct Plan {
   /// Returns true if requests have no reason to fail: there are no faults, and no frame is lost or
   /// delayed beyond the request timeout.
   bool must_serve() const {
-    return is_peaceful() && drop_chance == 0 && garble_chance == 0 &&
+    return has_no_failures() && drop_chance == 0 && garble_chance == 0 &&
            slow_us_max < request_timeout_ms * 1000ULL;
   }
 };

@@ -153,10 +153,10 @@ NodeId SimRouting::driver_for(NodeId named) {
 
 void SimRouting::add_member_state(uint64_t epoch, colocation::MembersState* state) const {
   state->any_writes |= !router_.is_drained();
-  for (ShardHost* host : node_.shards()) {
-    state->any_behind |= host->config_epoch() < epoch;
-    state->any_writes |= host->shard().has_late_writes();
-    state->any_sweeps |= host->shard().is_sweeping();
+  for (SimShardDriver* driver : node_.shards()) {
+    state->any_behind |= driver->config_epoch() < epoch;
+    state->any_writes |= driver->shard().has_late_writes();
+    state->any_sweeps |= driver->shard().is_sweeping();
   }
 }
 

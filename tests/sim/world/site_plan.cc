@@ -78,7 +78,7 @@ void choose_wan(Plan& plan, Prng& prng) {
     plan.address_change_every_ms = 0;
     plan.delay_spread_us = 1'000;
     plan.stall_us_max = 15'000;
-  } else if (plan.is_peaceful()) {
+  } else if (plan.has_no_failures()) {
     return;
   } else if (prng.one_in(4)) {
     sites.crash_every_ms = static_cast<uint32_t>(prng.between(4'000, 15'000));

@@ -44,17 +44,17 @@ Verdict judge(std::vector<Call> calls, uint32_t keys = 1) {
   return find_order(std::move(calls), keys, 0).verdict;
 }
 
-TEST(Order, AcceptsSequentialCalls) {
+TEST(Linearizability, AcceptsSequentialCalls) {
   EXPECT_EQ(judge({}), Verdict::kLinearizable);
   EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 2)}), Verdict::kLinearizable);
 }
 
-TEST(Order, OrdersConcurrentCallsByTheirReplies) {
+TEST(Linearizability, OrdersConcurrentCallsByTheirReplies) {
   EXPECT_EQ(judge({incr(0, 10, 2), incr(1, 9, 3), incr(2, 8, 1), left(11, 3)}),
             Verdict::kLinearizable);
 }
 
-TEST(Order, DetectsADuplicateCounterValue) {
+TEST(Linearizability, DetectsADuplicateCounterValue) {
   const LinearizabilityResult found =
       find_order({incr(0, 10, 1), incr(5, 15, 1), left(20, 1)}, 1, 0);
   EXPECT_EQ(found.verdict, Verdict::kNotLinearizable);
@@ -62,15 +62,15 @@ TEST(Order, DetectsADuplicateCounterValue) {
   EXPECT_NE(found.text.find("INCRBY 1"), std::string::npos) << found.text;
 }
 
-TEST(Order, DetectsDecreasingReplies) {
+TEST(Linearizability, DetectsDecreasingReplies) {
   EXPECT_EQ(judge({incr(0, 1, 2), incr(2, 3, 1)}), Verdict::kNotLinearizable);
 }
 
-TEST(Order, FindsAnIncrementThatVanished) {
+TEST(Linearizability, FindsAnIncrementThatVanished) {
   EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 1)}), Verdict::kNotLinearizable);
 }
 
-TEST(Order, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
+TEST(Linearizability, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
   const Call unknown = incr(0, kUnknown, 0);
   EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 1)}), Verdict::kLinearizable);
   EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 2)}), Verdict::kLinearizable);
@@ -80,7 +80,7 @@ TEST(Order, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
       << "it had not been asked for yet";
 }
 
-TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
+TEST(Linearizability, AllowsOnlyOneSetIfAbsentToWin) {
   const auto take = [](uint64_t began_us, uint64_t ended_us, int64_t token, int64_t returned) {
     return call(began_us, ended_us, {effect(Kind::kSetAbsent, token, returned)});
   };
@@ -96,7 +96,7 @@ TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
       << "the first may have shown, and not stayed";
 }
 
-TEST(Order, ModelsExpiry) {
+TEST(Linearizability, ModelsExpiry) {
   const auto take = [](uint64_t at_us, int64_t returned) {
     Effect taken = effect(Kind::kSetAbsent, 7, returned);
     taken.ttl_us = 100;
@@ -109,7 +109,7 @@ TEST(Order, ModelsExpiry) {
       << "clocks may differ by so much";
 }
 
-TEST(Order, RequiresAtomicTransactions) {
+TEST(Linearizability, RequiresAtomicTransactions) {
   const Call paid = call(0, 1, {effect(Kind::kAdd, 1, 1, 0)});
   const Call moved = call(2, 9, {effect(Kind::kAdd, -1, 0, 0), effect(Kind::kAdd, 1, 1, 1)});
   const auto look = [](std::optional<int64_t> first, std::optional<int64_t> second) {
@@ -124,7 +124,7 @@ TEST(Order, RequiresAtomicTransactions) {
   EXPECT_EQ(judge({paid, moved, look(1, 1)}, 3), Verdict::kNotLinearizable);
 }
 
-TEST(Order, EnforcesWatch) {
+TEST(Linearizability, EnforcesWatch) {
   Effect set = effect(Kind::kSet, 9, std::nullopt);
   set.is_watched = true;
   set.watched = 1;
@@ -133,7 +133,7 @@ TEST(Order, EnforcesWatch) {
             Verdict::kNotLinearizable);
 }
 
-TEST(Order, TakesLongHistories) {
+TEST(Linearizability, TakesLongHistories) {
   constexpr int64_t kCalls = 5'000;
   std::vector<Call> calls;
   for (int64_t i = 0; i < kCalls; ++i) {

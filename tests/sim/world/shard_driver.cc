@@ -1,4 +1,4 @@
-#include "tests/sim/world/shard_host.h"
+#include "tests/sim/world/shard_driver.h"
 
 #include <algorithm>
 
@@ -22,26 +22,26 @@ constexpr uint64_t kReadingKeptUs = 5'000'000;
 
 }  // namespace
 
-ShardHost::ShardHost(SimNode& node, const ShardConfig& config)
+SimShardDriver::SimShardDriver(SimNode& node, const ShardConfig& config)
     : node_(node),
       cluster_(node.cluster()),
       index_(config.shard_index),
       pages_(node),
       shard_(config, node.id(), *this) {
-  repeat(cluster_.plan().exchange_every_ms, &ShardHost::start_exchanges);
-  repeat(cluster_.plan().reap_every_ms, &ShardHost::start_reaping);
-  repeat(3 * cluster_.plan().page_damage_every_ms, &ShardHost::start_repair);
+  repeat(cluster_.plan().exchange_every_ms, &SimShardDriver::start_exchanges);
+  repeat(cluster_.plan().reap_every_ms, &SimShardDriver::start_reaping);
+  repeat(3 * cluster_.plan().page_damage_every_ms, &SimShardDriver::start_repair);
   if (config.cache.evicts()) {
     node_.later(0, [this] { poll_evictor(); });
   }
 }
 
-void ShardHost::poll_evictor() {
+void SimShardDriver::poll_evictor() {
   constexpr uint64_t kIntervalUs = 25'000;
   if (node_.is_ready()) {
     eviction::MemoryStatus others;
-    for (const ShardHost* host : node_.shards()) {
-      others.add(host != this ? host->memory_ : eviction::MemoryStatus());
+    for (const SimShardDriver* driver : node_.shards()) {
+      others.add(driver != this ? driver->memory_ : eviction::MemoryStatus());
     }
     begin(Step{});
     memory_ = shard_.evictor().poll(others, node_.now());
@@ -50,14 +50,14 @@ void ShardHost::poll_evictor() {
   node_.later(kIntervalUs, [this] { poll_evictor(); });
 }
 
-void ShardHost::start_reaping() {
+void SimShardDriver::start_reaping() {
   begin(Step{});
   shard_.start_reaping(node_.now());
   end();
 }
 
 /// Calls `start` at random intervals until the healing phase begins.
-void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
+void SimShardDriver::repeat(uint32_t every_ms, void (SimShardDriver::*start)()) {
   const uint64_t every_us = uint64_t{every_ms} * 1000;
   if (every_us == 0) {
     return;
@@ -71,14 +71,14 @@ void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
               });
 }
 
-void ShardHost::start_exchanges() {
+void SimShardDriver::start_exchanges() {
   begin(Step{});
   shard_.start_anti_entropy(node_.now());
   end();
 }
 
 /// Does what RING REPAIR does for one partition.
-void ShardHost::start_repair() {
+void SimShardDriver::start_repair() {
   if (node_.is_ready()) {
     const uint64_t key = cluster_.prng(RandomPurpose::kEngine).below(cluster_.keys().size());
     const uint16_t partition = key_at(static_cast<uint32_t>(key)).partition;
@@ -86,17 +86,17 @@ void ShardHost::start_repair() {
   }
 }
 
-void ShardHost::repair(uint16_t partition) {
+void SimShardDriver::repair(uint16_t partition) {
   begin(Step{});
   shard_.scrub_and_repair(partition, 0, node_.now());
   end();
 }
 
-void ShardHost::begin(Step step) {
+void SimShardDriver::begin(Step step) {
   step_ = std::move(step);
 }
 
-void ShardHost::end() {
+void SimShardDriver::end() {
   step_ = Step{};
   for (bool has_worked = true; has_worked;) {
     has_worked = shard_.run_leaders(node_.now());
@@ -125,14 +125,14 @@ void ShardHost::end() {
   }
 }
 
-uint32_t ShardHost::disk_index_of(const KeyRef& key) const {
+uint32_t SimShardDriver::disk_index_of(const KeyRef& key) const {
   if (key.is_internal()) {
     return node_.disk().disk_index_of_internal(key);
   }
   return node_.disk().disk_index_of(cluster_.key_index(key), key.hint_for);
 }
 
-KeyRef ShardHost::key_at(uint32_t disk_index) const {
+KeyRef SimShardDriver::key_at(uint32_t disk_index) const {
   KeyRef key = node_.key_at(disk_index);
   if (!key.is_internal()) {
     key.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
@@ -141,15 +141,15 @@ KeyRef ShardHost::key_at(uint32_t disk_index) const {
 }
 
 /// Reports that the engine failed to store a record that loads had already returned.
-void ShardHost::lost(uint32_t disk_index, const State& lost, const State& shown) {
+void SimShardDriver::lost(uint32_t disk_index, const State& lost, const State& shown) {
   begin(Step{});
   shard_.lost(key_at(disk_index), /*was_promised=*/false, lost, &shown, node_.now());
   // As in the server, the shard learns of all failed stores before it continues.
   node_.later(0, [this] { end(); });
 }
 
-void ShardHost::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
-                            ReplicaState fresh) {
+void SimShardDriver::set_cluster(
+    const std::shared_ptr<const membership::ClusterConfig>& cluster_config, ReplicaState fresh) {
   begin(Step{});
   shard_.set_cluster(cluster_config, fresh, node_.now());
   config_epoch_ = cluster_config->epoch;
@@ -157,8 +157,8 @@ void ShardHost::set_cluster(const std::shared_ptr<const membership::ClusterConfi
   end();
 }
 
-void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t write,
-                       coordinator::ConnectionId connection, bool shares_iteration) {
+void SimShardDriver::submit(ClientToken token, const Operation& operation, uint32_t write,
+                            coordinator::ConnectionId connection, bool shares_iteration) {
   Step step;
   step.write = write;
   step.key = cluster_.key_index(operation.key);
@@ -171,36 +171,36 @@ void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t w
   }
 }
 
-void ShardHost::await(const Await& wait) {
+void SimShardDriver::await(const Await& wait) {
   shard_.await(wait, node_.now());
   end();
 }
 
-void ShardHost::wake(MessageId wait) {
+void SimShardDriver::wake(MessageId wait) {
   node_.wake(wait);
 }
 
-void ShardHost::wake_procedure(uint16_t partition) {
+void SimShardDriver::wake_procedure(uint16_t partition) {
   shard_.wake_procedure(partition);
   end();
 }
 
-std::unique_ptr<Procedure> ShardHost::make_procedure(const Operation& operation) {
+std::unique_ptr<Procedure> SimShardDriver::make_procedure(const Operation& operation) {
   return std::make_unique<ProgramRun>(node_, operation);
 }
 
-void ShardHost::trace(const std::string& text) {
+void SimShardDriver::trace(const std::string& text) {
   cluster_.trace().add(cluster_.queue().now_us(),
                        "node " + std::to_string(node_.number()) + " " + text);
 }
 
-void ShardHost::submit_scan(ClientToken token, const ScanRequest& request) {
+void SimShardDriver::submit_scan(ClientToken token, const ScanRequest& request) {
   begin(Step{});
   shard_.submit_scan(token, request, node_.now());
   end();
 }
 
-void ShardHost::loaded(StoreToken token, uint32_t disk_index) {
+void SimShardDriver::loaded(StoreToken token, uint32_t disk_index) {
   auto waiting = loading_.find(token);
   if (waiting == loading_.end()) {
     return;
@@ -233,7 +233,7 @@ void ShardHost::loaded(StoreToken token, uint32_t disk_index) {
   end();
 }
 
-void ShardHost::stored(StoreToken token, bool ok) {
+void SimShardDriver::stored(StoreToken token, bool ok) {
   Step step;
   step.id = token;
   begin(step);
@@ -241,26 +241,26 @@ void ShardHost::stored(StoreToken token, bool ok) {
   end();
 }
 
-void ShardHost::set_alive(NodeId peer, bool is_up) {
+void SimShardDriver::set_alive(NodeId peer, bool is_up) {
   begin(Step{});
   shard_.set_alive(peer, is_up, node_.now());
   end();
 }
 
-void ShardHost::set_distance(NodeId peer, uint64_t distance_us) {
+void SimShardDriver::set_distance(NodeId peer, uint64_t distance_us) {
   begin(Step{});
   shard_.set_distance(peer, distance_us);
   end();
 }
 
-void ShardHost::set_storage(StorageFault storage_fault) {
+void SimShardDriver::set_storage(StorageFault storage_fault) {
   begin(Step{});
   shard_.set_storage(storage_fault);
   is_storage_failing_ = storage_fault != StorageFault::kNone;
   end();
 }
 
-void ShardHost::tick() {
+void SimShardDriver::tick() {
   tick_due_ = false;
   const uint64_t now_us = cluster_.queue().now_us();
   const uint64_t kept_us = kReadingKeptUs + (cluster_.plan().hangs ? Plan::kHangUs : 0);
@@ -280,24 +280,24 @@ void ShardHost::tick() {
   end();
 }
 
-std::string_view ShardHost::encode(const KeyRef& key, const State& state) {
+std::string_view SimShardDriver::encode(const KeyRef& key, const State& state) {
   encode_record(key, state, &record_);
   return record_;
 }
 
-bool ShardHost::decode_stored(const KeyRef& key, std::string_view record, State* state) {
+bool SimShardDriver::decode_stored(const KeyRef& key, std::string_view record, State* state) {
   return decode_record(key, record, state);
 }
 
 /// Returns how long a new load of the key must queue behind earlier ones.
-uint64_t ShardHost::load_left_us(const KeyRef& key) {
+uint64_t SimShardDriver::load_left_us(const KeyRef& key) {
   const uint64_t now_us = cluster_.queue().now_us();
   return cluster_.plan().keeps_request_order
              ? std::max(load_ends_us_[disk_index_of(key)], now_us) - now_us
              : 0;
 }
 
-LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
+LoadStatus SimShardDriver::try_load(const KeyRef& key, State* state) {
   if (load_left_us(key) != 0) {
     return LoadStatus::kPending;
   }
@@ -310,7 +310,7 @@ LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
 }
 
 /// Flips a random bit of a damaged record, and checks that decoding detects it.
-LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State* state) {
+LoadStatus SimShardDriver::read_record(const KeyRef& key, const DiskKey& kept, State* state) {
   if (kept.is_damaged) {
     std::string bytes = kept.visible.stored();
     if (bytes.empty()) {
@@ -329,7 +329,7 @@ LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State*
   return LoadStatus::kLoaded;
 }
 
-void ShardHost::load(const KeyRef& key, StoreToken token) {
+void SimShardDriver::load(const KeyRef& key, StoreToken token) {
   const uint32_t index = cluster_.key_index(key);
   Step& waiting = loading_[token];
   waiting = step_;
@@ -361,16 +361,16 @@ void ShardHost::load(const KeyRef& key, StoreToken token) {
               [this, token, disk_index = disk_index_of(key)] { loaded(token, disk_index); });
 }
 
-StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durability durability,
-                             StoreToken token) {
+StoreStatus SimShardDriver::store(const KeyRef& key, std::string_view record, Durability durability,
+                                  StoreToken token) {
   if (key.is_internal()) {
     return store_internal(key, record, durability, token);
   }
   return store_record(key, {std::string(record), nullptr, nullptr}, durability, token);
 }
 
-StoreStatus ShardHost::store_record(const KeyRef& key, DiskRecord next, Durability durability,
-                                    StoreToken token) {
+StoreStatus SimShardDriver::store_record(const KeyRef& key, DiskRecord next, Durability durability,
+                                         StoreToken token) {
   const uint32_t index = cluster_.key_index(key);
   const uint32_t disk_place = disk_index_of(key);
   const bool is_hint = key.hint_for != 0;
@@ -381,7 +381,7 @@ StoreStatus ShardHost::store_record(const KeyRef& key, DiskRecord next, Durabili
     return StoreStatus::kFailed;
   }
   if (node_.disk_fault() != StorageFault::kNone) {
-    cluster_.probes().add("store_in_trouble");
+    cluster_.probes().add("store_during_disk_fault");
     const bool waits = durability != Durability::kMemory || !kept.pending.empty();
     if (!waits || cluster_.plan().stores_in_groups ||
         cluster_.prng(RandomPurpose::kEngine).one_in(2)) {
@@ -463,8 +463,9 @@ StoreStatus ShardHost::store_record(const KeyRef& key, DiskRecord next, Durabili
   return keep(disk_place, durability, token);
 }
 
-StoreStatus ShardHost::store_paged(const KeyRef& key, const State& head, pages::PageWrites writes,
-                                   Durability durability, StoreToken token) {
+StoreStatus SimShardDriver::store_paged(const KeyRef& key, const State& head,
+                                        pages::PageWrites writes, Durability durability,
+                                        StoreToken token) {
   DiskKey& kept = node_.disk().at(disk_index_of(key));
   std::optional<DiskRecord> next = pages_.record_after(key, kept.visible, head, writes);
   const StoreStatus status =
@@ -475,12 +476,12 @@ StoreStatus ShardHost::store_paged(const KeyRef& key, const State& head, pages::
   return status;
 }
 
-void ShardHost::release_file(const KeyRef&, pages::FileId file) {
+void SimShardDriver::release_file(const KeyRef&, pages::FileId file) {
   pages_.release(file);
 }
 
 /// Other events may happen both before the work and between the work and its callback.
-void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
+void SimShardDriver::run_page_work(std::function<void()> work, std::function<void(Now)> then) {
   cluster_.probes().add("page_work_deferred");
   Step step = step_;
   step.follows_page_work = true;
@@ -495,8 +496,8 @@ void ShardHost::run_page_work(std::function<void()> work, std::function<void(Now
 }
 
 /// Stores an internal record, such as a log record or a reap round mark.
-StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record,
-                                      Durability durability, StoreToken token) {
+StoreStatus SimShardDriver::store_internal(const KeyRef& key, std::string_view record,
+                                           Durability durability, StoreToken token) {
   const uint32_t disk_index = disk_index_of(key);
   std::optional<atomic::LogRecord> logged;
   State state;
@@ -530,7 +531,7 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   return keep(disk_index, durability, token);
 }
 
-void ShardHost::count_existing(uint32_t disk_index, const State& state) {
+void SimShardDriver::count_existing(uint32_t disk_index, const State& state) {
   if (const SharedEntry& entry = node_.disk().at(disk_index).visible.entry; entry != nullptr) {
     cluster_.probes().add("log_entry_restored");
     note_entry(/*group=*/UINT16_MAX, *entry);  // The oracle already knows its effects.
@@ -539,7 +540,7 @@ void ShardHost::count_existing(uint32_t disk_index, const State& state) {
 }
 
 /// Writes the visible record at this index to the engine's log.
-StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreToken token) {
+StoreStatus SimShardDriver::keep(uint32_t disk_place, Durability durability, StoreToken token) {
   const Plan& plan = cluster_.plan();
   Prng& prng = cluster_.prng(RandomPurpose::kEngine);
   DiskKey& kept = node_.disk().at(disk_place);
@@ -566,16 +567,16 @@ StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreTok
   return node_.store_later(disk_place, index_, token, delay_us);
 }
 
-void ShardHost::checkpoint() {
+void SimShardDriver::checkpoint() {
   node_.checkpoint(index_);
 }
 
-bool ShardHost::is_storing(const KeyRef& key) {
+bool SimShardDriver::is_storing(const KeyRef& key) {
   node_.write_back(disk_index_of(key));
   return !node_.disk().at(disk_index_of(key)).pending.empty();
 }
 
-void ShardHost::read_range(const FetchRange& range, StoreToken token) {
+void SimShardDriver::read_range(const FetchRange& range, StoreToken token) {
   FetchRange kept = range;
   kept.after_key = {};
   node_.later(cluster_.prng(RandomPurpose::kEngine).between(50, 3'000),
@@ -586,7 +587,7 @@ void ShardHost::read_range(const FetchRange& range, StoreToken token) {
               });
 }
 
-void ShardHost::range_read(const FetchRange& range, StoreToken token) {
+void SimShardDriver::range_read(const FetchRange& range, StoreToken token) {
   const StoredKeyRange bounds = fetch_range(range, partitions_);
   std::vector<std::pair<std::string, uint32_t>> found;
   std::string stored;
@@ -631,7 +632,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   end();
 }
 
-void ShardHost::quarantine(const KeyRef& key) {
+void SimShardDriver::quarantine(const KeyRef& key) {
   const uint32_t index = disk_index_of(key);
   cluster_.probes().add("quarantine");
   DiskKey& kept = node_.disk().at(index);
@@ -654,16 +655,16 @@ void ShardHost::quarantine(const KeyRef& key) {
   }
 }
 
-void ShardHost::request_cluster_config(NodeId holder) {
+void SimShardDriver::request_cluster_config(NodeId holder) {
   node_.fetch_config_from(holder);
 }
 
-void ShardHost::replicas_changed() {
+void SimShardDriver::replicas_changed() {
   node_.report_transfer_progress(index_);
 }
 
-bool ShardHost::resolve(std::string_view resolver, const KeyRef& key,
-                        std::span<const std::string_view> values, std::string* resolved) {
+bool SimShardDriver::resolve(std::string_view resolver, const KeyRef& key,
+                             std::span<const std::string_view> values, std::string* resolved) {
   static const plugins::ResolverRegistry kResolvers = [] {
     plugins::ResolverRegistry registry;
     const plugins::Status status = plugins::resolvers::register_builtin_resolvers(&registry);
@@ -673,25 +674,25 @@ bool ShardHost::resolve(std::string_view resolver, const KeyRef& key,
   return found != nullptr && found->resolve(key.key, values, resolved).ok();
 }
 
-uint64_t ShardHost::random() {
+uint64_t SimShardDriver::random() {
   return node_.random();
 }
 
-void ShardHost::reply(ClientToken token, Outcome&& outcome) {
+void SimShardDriver::reply(ClientToken token, Outcome&& outcome) {
   const CausalContext shown = outcome.state.context;
   node_.answer(token, std::move(outcome), [&](uint32_t key) { return seen_by_answer(key, shown); });
 }
 
 /// A repair may fail under faults. The final checks show whether it has done its work.
-void ShardHost::reply_repair(RepairToken, const RepairReport&) {}
+void SimShardDriver::reply_repair(RepairToken, const RepairReport&) {}
 
-void ShardHost::reply_scan(ClientToken token, ScanPage&& page) {
+void SimShardDriver::reply_scan(ClientToken token, ScanPage&& page) {
   // Reply after this step, because the client requests the next page immediately.
   node_.later(0, [this, token, page = std::move(page)] { node_.scan_done(token, page); });
 }
 
 /// Returns the key's writes that this node has seen in its replica and its hints.
-SeenWrites ShardHost::held(uint32_t key) const {
+SeenWrites SimShardDriver::held(uint32_t key) const {
   Disk& disk = node_.disk();
   SeenWrites all = disk.at(key).visible.seen_writes;
   for (uint32_t disk_index = 0; disk_index < disk.size(); ++disk_index) {
@@ -706,7 +707,7 @@ SeenWrites ShardHost::held(uint32_t key) const {
   return step_.gathered_key == key ? join(all, step_.gathered) : all;
 }
 
-SeenWrites ShardHost::shown(uint32_t key, bool by_hints) const {
+SeenWrites SimShardDriver::shown(uint32_t key, bool by_hints) const {
   Disk& disk = node_.disk();
   SeenWrites all;
   for (uint32_t disk_index = 0; disk_index < disk.size(); ++disk_index) {
@@ -717,14 +718,14 @@ SeenWrites ShardHost::shown(uint32_t key, bool by_hints) const {
   return all;
 }
 
-SeenWrites ShardHost::seen_by_read(const Reading& reading, uint32_t key) {
+SeenWrites SimShardDriver::seen_by_read(const Reading& reading, uint32_t key) {
   return reading.key == key ? reading.seen_writes : nullptr;
 }
 
 /// Returns the writes gathered by the read that this step continues. A step that may continue any
 /// operation, such as a tick, a peer failure or a hint load, is credited with all running reads of
 /// the key.
-SeenWrites ShardHost::read_by_step(uint32_t key) const {
+SeenWrites SimShardDriver::read_by_step(uint32_t key) const {
   if (const IdKind kind = TableId::kind_of(step_.id);
       step_.id != 0 && kind != IdKind::kHintRead && kind != IdKind::kCatchUp) {
     auto disk_index = reading_.find(step_.id);
@@ -741,7 +742,7 @@ SeenWrites ShardHost::read_by_step(uint32_t key) const {
 }
 
 /// Returns the write number of a running operation, or kNone.
-uint32_t ShardHost::write_of(uint64_t id) {
+uint32_t SimShardDriver::write_of(uint64_t id) {
   const IdKind kind = TableId::kind_of(id);
   const coordinator::Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
   if (origin == nullptr || origin->is_internal) {
@@ -757,7 +758,7 @@ uint32_t ShardHost::write_of(uint64_t id) {
 
 /// A read loads a key's hints in parallel and also merges hints that are stored meanwhile, even if
 /// they are delivered before its last load ends.
-void ShardHost::gather(uint32_t key, const SeenWrites& seen_writes) {
+void SimShardDriver::gather(uint32_t key, const SeenWrites& seen_writes) {
   for (auto& [token, waiting] : loading_) {
     if (waiting.gathered_key == key) {
       waiting.gathered = join(waiting.gathered, seen_writes);
@@ -766,19 +767,19 @@ void ShardHost::gather(uint32_t key, const SeenWrites& seen_writes) {
 }
 
 /// Running requests may have loaded a record that the engine then failed to store.
-void ShardHost::note_reverted(uint32_t key, const SeenWrites& seen_writes) {
+void SimShardDriver::note_reverted(uint32_t key, const SeenWrites& seen_writes) {
   Reading& reverted = reverted_[key];
   reverted = Reading{key, join(reverted.seen_writes, seen_writes), cluster_.queue().now_us()};
 }
 
 /// A SET that is repeated with a higher timestamp descends from its first attempt.
-uint32_t ShardHost::restamped_dot(uint32_t write) const {
+uint32_t SimShardDriver::restamped_dot(uint32_t write) const {
   const auto first = first_dot_.find(write);
   return first == first_dot_.end() ? kNone : first->second;
 }
 
 /// Records the dot of a SET's first attempt.
-void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor) {
+void SimShardDriver::note_dot(uint32_t write, uint32_t key, const State& state, ActorId actor) {
   if (write == kNone || cluster_.oracle().write(write).kind != OpKind::kSet) {
     return;
   }
@@ -790,7 +791,7 @@ void ShardHost::note_dot(uint32_t write, uint32_t key, const State& state, Actor
 }
 
 /// Returns the writes that the answer to a read of `key` has seen.
-SeenWrites ShardHost::seen_by_answer(uint32_t key, const CausalContext& shown) {
+SeenWrites SimShardDriver::seen_by_answer(uint32_t key, const CausalContext& shown) {
   if (step_.is_answer) {
     return step_.answer;
   }
@@ -808,7 +809,7 @@ SeenWrites ShardHost::seen_by_answer(uint32_t key, const CausalContext& shown) {
 
 /// Returns the events that the effect carries. The leader that logs it is always the first to get
 /// here. A prepared effect has that leader's actor and past, even if a coordinator computed it.
-SeenWrites ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared) {
+SeenWrites SimShardDriver::note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared) {
   SeenWrites& seen_writes = cluster_.oracle().events_of(key, effect);
   if (seen_writes == nullptr && cluster_.plan().keys[key] != KeyClass::kMigrated) {
     State state;
@@ -832,7 +833,7 @@ SeenWrites ShardHost::note_effect(uint32_t key, const KeyEffect& effect, bool is
 }
 
 /// Returns the records of the run of fragments that ends at `last`. Only its leader has them all.
-std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogPosition last) {
+std::deque<std::string> SimShardDriver::join_fragments(uint16_t group, LogPosition last) {
   std::deque<std::string> records;
   std::string record;
   while (fragments_[{group, last}].continues) {
@@ -846,7 +847,7 @@ std::deque<std::string> ShardHost::join_fragments(uint16_t group, LogPosition la
   return records;
 }
 
-ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry& entry) {
+SimShardDriver::SeenWritesByKey SimShardDriver::note_entry(uint16_t group, const LogEntry& entry) {
   std::deque<std::string> records;
   if (entry.fragment.is_in_run()) {
     if (fragments_.insert_or_assign({group, entry.position}, entry.fragment).second) {
@@ -886,7 +887,7 @@ ShardHost::SeenWritesByKey ShardHost::note_entry(uint16_t group, const LogEntry&
   return all;
 }
 
-void ShardHost::note_entries(const Message& message) {
+void SimShardDriver::note_entries(const Message& message) {
   if (const auto* led = std::get_if<LeaderMessage>(&message)) {
     std::visit(
         [&](const auto& body) {
@@ -900,7 +901,7 @@ void ShardHost::note_entries(const Message& message) {
   }
 }
 
-void ShardHost::send(NodeId to, const Message& message) {
+void SimShardDriver::send(NodeId to, const Message& message) {
   OracleMetadata metadata = metadata_of(to, message);
   if (!builder_.append(message)) {
     cluster_.oracle().fail("a message can't be sent");
@@ -921,7 +922,7 @@ void ShardHost::send(NodeId to, const Message& message) {
 
 /// Transaction steps need no `OracleMetadata`, because only the participant stores what the
 /// coordinator computes from its keys.
-void ShardHost::post(StepMail mail) {
+void SimShardDriver::post(StepMail mail) {
   const auto shard = static_cast<uint8_t>(node_.index_of_partition(mail.to));
   if (shard == index_) {
     cluster_.oracle().fail("a shard posts a step to itself");
@@ -931,13 +932,13 @@ void ShardHost::post(StepMail mail) {
   }
   cluster_.probes().add("step_posted");
   node_.post(shard, [&node = node_, mail = std::move(mail)] {
-    ShardHost& host = node.shard_of_partition(mail.to);
-    host.shard_.deliver(mail);
-    host.end();
+    SimShardDriver& driver = node.shard_of_partition(mail.to);
+    driver.shard_.deliver(mail);
+    driver.end();
   });
 }
 
-void ShardHost::receive(NodeId from, const Message& message, const OracleMetadata& metadata) {
+void SimShardDriver::receive(NodeId from, const Message& message, const OracleMetadata& metadata) {
   note_entries(message);
   Step step;
   step.brought = metadata.seen_writes;
@@ -994,7 +995,7 @@ void ShardHost::receive(NodeId from, const Message& message, const OracleMetadat
   end();
 }
 
-OracleMetadata ShardHost::metadata_of(NodeId to, const Message& message) {
+OracleMetadata SimShardDriver::metadata_of(NodeId to, const Message& message) {
   note_entries(message);
   OracleMetadata metadata;
   if (relayed_for(message) != 0) {

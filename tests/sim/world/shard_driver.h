@@ -23,9 +23,9 @@ class SimCluster;
 class SimNode;
 
 /// Runs one real `Shard` on simulated ports, and tracks for the oracle which writes it has seen.
-class ShardHost final : public ShardPorts {
+class SimShardDriver final : public ShardPorts {
  public:
-  ShardHost(SimNode& node, const core::ShardConfig& config);
+  SimShardDriver(SimNode& node, const core::ShardConfig& config);
   uint8_t index() const { return index_; }
 
   shard::Shard& shard() { return shard_; }
@@ -100,7 +100,7 @@ class ShardHost final : public ShardPorts {
   LoadStatus read_record(const KeyRef& key, const DiskKey& kept, State* state);
   uint64_t load_left_us(const KeyRef& key);
   void poll_evictor();
-  void repeat(uint32_t every_ms, void (ShardHost::*start)());
+  void repeat(uint32_t every_ms, void (SimShardDriver::*start)());
   StoreStatus store_record(const KeyRef& key, DiskRecord next, Durability durability,
                            StoreToken token);
   StoreStatus store_internal(const KeyRef& key, std::string_view record, Durability durability,
