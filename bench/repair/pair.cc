@@ -34,7 +34,7 @@ std::string stored_key(const KeyRef& key) {
   return stored;
 }
 
-core::ShardConfig unhurried() {
+core::ShardConfig unthrottled() {
   core::ShardConfig config;
   // No throttling, because elapsed time is not measured.
   config.background_bytes_per_s = 1ULL << 40;
@@ -43,7 +43,7 @@ core::ShardConfig unhurried() {
 
 }  // namespace
 
-Side::Side(Pair& pair, NodeId id) : pair_(pair), id_(id), shard_(unhurried(), id, *this) {}
+Side::Side(Pair& pair, NodeId id) : pair_(pair), id_(id), shard_(unthrottled(), id, *this) {}
 
 void Side::hold(const KeyRef& key, const State& state) {
   record::encode_record(key, state, &engine_[stored_key(key)]);

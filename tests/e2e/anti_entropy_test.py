@@ -230,7 +230,7 @@ class AntiEntropyTest(unittest.TestCase):
         wiped.wait_ready()
         self.cluster.settle()
         wait_until(lambda: redis_cli(wiped.port, "RING", "TRANSFERS") == "", 60,
-                   "all its copies are whole")
+                   "all its replicas are bootstrapped")
         self.assertEqual(self.count_held(wiped, b"v", keys), KEYS)
         self.assertEqual(collections.held_by(wiped), collections.keys)
         self.assert_nothing_else_repaired()

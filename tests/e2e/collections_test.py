@@ -82,7 +82,7 @@ class CollectionsTest(unittest.TestCase):
             return all("agree\n1" in redis_cli(cluster.ports[0], "DEXPLAIN", f"{kind}:{number}")
                        for kind in ("hash", "set", "sorted", "log") for number in range(KEYS))
 
-        wait_until(agree, HEALED_WITHIN_S, "all copies are equal")
+        wait_until(agree, HEALED_WITHIN_S, "all replicas are equal")
         for number in range(KEYS):
             hash_key, set_key, sorted_key = f"hash:{number}", f"set:{number}", f"sorted:{number}"
             fields = {"old": "1", "first": "1", "second": "1", "both": "second",

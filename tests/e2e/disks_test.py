@@ -487,7 +487,7 @@ class DamageTest(DisksTest):
         for node in others:
             node.start()
         self.wait_equal(victim, wanted, 60)
-        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copy is whole")
+        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its replica is bootstrapped")
 
     def test_corrupt_collections_are_restored(self):
         *others, victim = self.make(3, {"storage-engine": "lmdb"})
@@ -503,7 +503,7 @@ class DamageTest(DisksTest):
         wait_until(lambda: info(victim, "integrity")["damage_repairs"] >= len(collections.keys), 60,
                    "the damage is repaired")
         collections.wait_for_replicas([victim])
-        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copies are whole")
+        wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its replicas are bootstrapped")
         others[0].kill()
         collections.assert_read_through(victim)
 

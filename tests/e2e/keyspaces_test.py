@@ -134,7 +134,7 @@ def replicas_of(node, key):
 class ReplicationFactorTest(unittest.TestCase):
     def wait_settled(self, cluster, node, key, copies):
         wait_until(lambda: settled(cluster) and len(owners_of(node, key)) == copies, 30,
-                   f"{copies} copies of {key}")
+                   f"{copies} replicas of {key}")
 
     def test_each_pattern_has_its_configured_number_of_replicas(self):
         with Cluster(5, MEMORY) as cluster:

@@ -50,7 +50,7 @@ class CollectionsCase(unittest.TestCase):
 class LargeCollectionsTest(CollectionsCase):
     def wait_until_equal(self, cluster, key):
         wait_until(lambda: "agree\n1" in redis_cli(cluster.ports[0], "DEXPLAIN", key), HEALED_WITHIN_S,
-                   f"all copies of {key} are equal")
+                   f"all replicas of {key} are equal")
 
     def test_redis_benchmark_as_it_is(self):
         """redis-benchmark sends all requests of a collection type to a single key."""
@@ -158,7 +158,7 @@ class LargeCollectionsTest(CollectionsCase):
                 node.wait_ready()
                 cluster.settle()
                 wait_until(lambda: "filling_copies:0" in redis_cli(node.port, "INFO", "everything"), 60,
-                           f"{node.name} has its copies again")
+                           f"{node.name} has its replicas again")
         finally:
             is_over.set()
             pusher.join()

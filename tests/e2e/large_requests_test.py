@@ -135,7 +135,7 @@ class HostileArgumentsTest(unittest.TestCase):
         self.assertEqual(self.client.xinfo_groups("stream")[0]["lag"], 0)
 
 
-class SmallQuestionsTest(unittest.TestCase):
+class PartialReadsTest(unittest.TestCase):
     """The read counter includes repairs and replication, so this test needs an otherwise idle cluster."""
 
     def setUp(self):
@@ -143,7 +143,7 @@ class SmallQuestionsTest(unittest.TestCase):
             Cluster(3, {"ring-partitions": 16, "request-timeout-ms": 10000, "anti-entropy-interval-ms": 0}))
         self.client = connect(self.cluster.nodes[0], decode_responses=False, socket_timeout=120)
 
-    def test_small_questions_do_not_read_a_large_set(self):
+    def test_partial_reads_do_not_read_all_of_a_large_set(self):
         self.client.sadd("big", *range(20_000))
         replicas = [connect(node, decode_responses=False, socket_timeout=120) for node in self.cluster.nodes]
         wait_until(lambda: do_replicas_agree(replicas[0].execute_command("DEXPLAIN", "big")), 60,

@@ -67,7 +67,7 @@ class LargeValuesTest(unittest.TestCase):
     def test_large_values_survive_a_crash_without_leaking_files(self):
         keys = range(3)
         self.assertEqual(self.set_at_once(keys, [0, 1, 2]), {key: True for key in keys})
-        wait_until(lambda: self.value_files() == [3, 3, 3], TIMEOUT_S, "all copies are stored")
+        wait_until(lambda: self.value_files() == [3, 3, 3], TIMEOUT_S, "all replicas are stored")
         self.cluster.kill()
         self.cluster.start()
         for key in keys:

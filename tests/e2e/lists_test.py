@@ -73,7 +73,7 @@ class ListsTest(unittest.TestCase):
             node.resume()
         self.cluster.wait_for_members(first[0], 5)
         wait_until(lambda: all("agree\n1" in redis_cli(cluster.ports[0], "DEXPLAIN", f"jobs:{number}")
-                               for number in range(KEYS)), HEALED_WITHIN_S, "all copies are equal")
+                               for number in range(KEYS)), HEALED_WITHIN_S, "all replicas are equal")
         for number in range(KEYS):
             left = ["next", "first", "second"] if number in taken[0] | taken[1] else ["old", "next", "first", "second"]
             for node in cluster.nodes:

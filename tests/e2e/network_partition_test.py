@@ -119,8 +119,8 @@ class NetworkPartitionTest(unittest.TestCase):
         self.cluster.settle()
         # The replicas can agree while fallback nodes still hold the other side's writes as hints.
         wait_until(lambda: self.no_hints_pending() and self.all_replicas_agree(),
-                   healed + HEALED_WITHIN_S - time.monotonic(), "all copies are equal")
-        print(f"all copies equal after {time.monotonic() - healed:.1f} s")
+                   healed + HEALED_WITHIN_S - time.monotonic(), "all replicas are equal")
+        print(f"all replicas equal after {time.monotonic() - healed:.1f} s")
         for key in SIZES:
             self.assert_holds_what_was_done(halves, key)
 

@@ -58,7 +58,7 @@ FUNCTION FLUSH
 """
 
 
-class OracleTest(unittest.TestCase):
+class RedisCompatibilityTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(3)

@@ -76,7 +76,7 @@
   X(old_replica_erased_early, "an old replica is erased before the new ones have its data")        \
   X(actor_kept_on_regain, "a replica that returns to a node reuses its old actor")                 \
   X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")                \
-  X(hint_in_the_partition, "a fallback stores a hint as if it were a replica's record")            \
+  X(hint_stored_as_replica, "a fallback stores a hint as if it were a replica's record")           \
   X(bootstrap_ignores_sites, "a bootstrap's sources need not overlap local write quorums")         \
   X(site_source_incomplete, "a new site's replica copies from a peer that is still copying")       \
   X(hint_dropped_unstored, "a hint is erased before its target has stored it")                     \
@@ -102,22 +102,22 @@
   X(lost_record_keeps_the_actor, "a replica keeps its actor after losing a record")                \
   X(unanswered_write_resent, "a write sent to an unresponsive peer is also sent to another")       \
   X(minority_decides, "exactly half of the voters count as a majority")                            \
-  X(accepted_left_open, "an accepted proposal stays undecided after its proposer fails")           \
+  X(accepted_proposal_undecided, "an accepted proposal stays undecided after its proposer fails")  \
   X(accepted_config_ignored, "a proposer ignores what voters have accepted before")                \
   X(promise_not_synced, "a voter answers before its vote is stored")                               \
   X(suspicion_not_refuted, "a member does not refute a suspicion that it has failed")              \
   X(incarnation_unbounded, "an arbitrarily large jump in an incarnation number is accepted")       \
   X(gossip_not_exchanged, "members never exchange their views of the membership")                  \
-  X(own_pause_blamed, "a node that was paused suspects its peers of being unresponsive")           \
+  X(local_pause_suspects_peers, "a node that was paused suspects its peers of being unresponsive") \
   X(old_round_merges, "a state from before a reap round is merged after it")                       \
-  X(write_after_the_save, "a node stores writes after saving its Merkle trees at shutdown")        \
+  X(write_after_saving_trees, "a node stores writes after saving its Merkle trees at shutdown")    \
   X(save_mark_kept, "startup trusts Merkle trees that were saved before an earlier run")           \
   X(reap_without_hints_report, "a reap round commits while members hold or accept old hints")      \
   X(reap_changed_replica, "a replica reaps a key that has changed since the vote")                 \
   X(reap_without_one_replica, "a reap round commits without the last replica's vote")              \
   X(reap_ignores_digests, "a replica votes to reap a tombstone that it does not hold")             \
   X(timestamp_below_reap_round, "a new write gets a timestamp below the last reap round")          \
-  X(hints_begin_below_a_vote, "new hints carry the committed reap round, not the voted one")       \
+  X(hint_round_below_vote, "new hints carry the committed reap round, not the voted one")          \
   X(newer_hint_dropped, "a hint is dropped although it is newer than the reap round")              \
   X(quarantine_not_stored, "a replica skips its bootstrap if it crashes after a quarantine")       \
   X(emptying_not_stored, "a replica skips its bootstrap if it crashes while being emptied")        \
@@ -125,15 +125,15 @@
   X(range_read_ignores_reap, "a range read ignores a reap round that commits during it")           \
   X(stale_replica_loses_new_writes, "emptying an outdated replica also erases newer writes")       \
   X(future_round_accepted, "a reap round far ahead of the cluster clock is accepted")              \
-  X(newcomer_is_down, "a node that has just joined counts as down until it responds")              \
+  X(new_member_is_down, "a node that has just joined counts as down until it responds")            \
   X(new_replica_falls_behind, "a new replica treats the current reap round as missed")             \
   X(unsynced_mark_trusted, "unsynced reap progress is trusted after a crash")                      \
   X(old_site_serves_reads, "a move ends while a local quorum may not know of it")                  \
   X(old_n_after_removal, "a removal brings back the quorums from before N was raised")             \
-  X(n_falls_at_once, "quorums use a lowered N before all replicas have caught up")                 \
+  X(n_lowered_early, "quorums use a lowered N before all replicas have caught up")                 \
   X(layer_split_without_epoch, "a partition is split without starting a new epoch")                \
   X(split_skips_bootstrap, "a replica split from a bootstrapping one counts as bootstrapped")      \
-  X(layer_counted_with_the_first, "a key is added to the Merkle tree of the wrong layer")          \
+  X(key_in_tree_of_wrong_layer, "a key is added to the Merkle tree of the wrong layer")            \
   X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")              \
   X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds because a later one did")       \
   X(large_replaced_unseen, "DEL of a large collection removes elements that it did not see")       \
@@ -233,7 +233,7 @@
   X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
   X(logged_key_reaped, "a key is reaped while a log entry for it remains")                         \
   X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
-  X(doubtful_request_falls_back, "a request falls back after it may have been executed")           \
+  X(request_in_doubt_falls_back, "a request falls back after it may have been executed")           \
   X(expired_read_skips_leader, "a key that just expired is read without the leader")               \
   X(backup_skips_logs, "a backup does not wait for logged transactions")                           \
   X(backup_without_pause, "transactions start during a backup")                                    \

@@ -24,9 +24,9 @@ constexpr NodeId kBob = 2;
 constexpr NodeId kCarol = 3;
 
 /// A node that considers Alice and Carol up, and is about to receive gossip from Alice.
-class Bob {
+class GossipReceiver {
  public:
-  Bob() : swim_(kBob, SwimConfig{}, 7) {
+  GossipReceiver() : swim_(kBob, SwimConfig{}, 7) {
     swim_.set_members(std::vector<NodeId>{kAlice, kCarol});
     for (int round = 0; round < 4; ++round) {
       swim_.tick(now_us_, &effects_);
@@ -98,25 +98,25 @@ TEST(GossipScenarios, AFlippedBitAnywhereInAFrameChangesNothing) {
   const std::string payload = gossip_payload();
   std::string frame;
   peer::encode_frame(peer::FrameKind::kMembership, {77, 1}, payload, &frame);
-  Bob bob;
-  const std::vector<Rumour> before = bob.words();
+  GossipReceiver receiver;
+  const std::vector<Rumour> before = receiver.words();
   for (std::size_t bit = 0; bit < frame.size() * 8; ++bit) {
-    ASSERT_FALSE(bob.take_frame(with_bit_flipped(frame, bit))) << "bit " << bit;
+    ASSERT_FALSE(receiver.take_frame(with_bit_flipped(frame, bit))) << "bit " << bit;
   }
-  EXPECT_EQ(bob.words(), before);
-  EXPECT_TRUE(bob.effects().sends.empty());
-  EXPECT_TRUE(bob.effects().changes.empty());
-  EXPECT_TRUE(bob.take_frame(frame));
+  EXPECT_EQ(receiver.words(), before);
+  EXPECT_TRUE(receiver.effects().sends.empty());
+  EXPECT_TRUE(receiver.effects().changes.empty());
+  EXPECT_TRUE(receiver.take_frame(frame));
 }
 
 // Shows that validating the message format is not enough, so frames need checksums.
-TEST(GossipScenarios, WithoutTheFramesChecksumSomeFlippedBitsWouldBeBelieved) {
+TEST(GossipScenarios, WithoutTheFramesChecksumSomeFlippedBitsWouldBeAccepted) {
   const std::string payload = gossip_payload();
   std::size_t believed = 0;
   for (std::size_t bit = 0; bit < payload.size() * 8; ++bit) {
-    Bob bob;
-    const bool is_taken = bob.take_payload(with_bit_flipped(payload, bit));
-    const bool accuses = std::ranges::any_of(bob.words(), &Rumour::is_accusation);
+    GossipReceiver receiver;
+    const bool is_taken = receiver.take_payload(with_bit_flipped(payload, bit));
+    const bool accuses = std::ranges::any_of(receiver.words(), &Rumour::is_accusation);
     believed += is_taken && accuses ? 1 : 0;
   }
   EXPECT_GT(believed, 0u);

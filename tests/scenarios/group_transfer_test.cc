@@ -190,7 +190,7 @@ TEST_F(GroupTransfer, TheTargetWaitsForTheRelease) {
   EXPECT_EQ(await(token).integer, 2);
 }
 
-TEST_F(GroupTransfer, AStalledOneFailsTheTransactionsOfOtherGroups) {
+TEST_F(GroupTransfer, AStalledTransferFailsTheTransactionsOfOtherGroups) {
   begin_stalled_transfer();
   const Operation transaction = procedure({increment(kRemote), increment()}, kRemote);
   EXPECT_EQ(await(submit(3, transaction)).code, OutcomeCode::kKeyInDoubt);

@@ -60,14 +60,14 @@ std::string get(World& world, NodeId node, const KeyRef& key) {
 }
 
 /// Sets N for the keys that start with k in the configuration. 0 selects the cluster's default.
-void want_copies(World& world, uint8_t copies, uint8_t quorum = 0) {
+void set_replica_count(World& world, uint8_t replicas, uint8_t quorum = 0) {
   ++world.cluster_config.epoch;
-  Keyspace row;
-  row.pattern = "k*";
-  row.replicas = copies;
-  row.read = quorum;
-  row.write = quorum;
-  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
+  Keyspace keyspace;
+  keyspace.pattern = "k*";
+  keyspace.replicas = replicas;
+  keyspace.read = quorum;
+  keyspace.write = quorum;
+  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, keyspace));
   ASSERT_TRUE(add_layers(&world.cluster_config));
   start_moves(&world.cluster_config);
 }
@@ -131,7 +131,7 @@ std::vector<NodeId> owners(const World& world, PartitionIndex partition) {
 
 struct Change {
   uint32_t nodes;
-  std::vector<uint8_t> copies;  // The successive values of N.
+  std::vector<uint8_t> replicas;  // The successive values of N.
 };
 
 class LayerScenarios : public testing::TestWithParam<Change> {};
@@ -151,14 +151,14 @@ TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
   for (uint64_t i = 1; i < 5; ++i) {
     expected.emplace_back(i, "before");
   }
-  for (const uint8_t copies : GetParam().copies) {
-    want_copies(world, copies);
+  for (const uint8_t replicas : GetParam().replicas) {
+    set_replica_count(world, replicas);
     if (testing::Test::HasFatalFailure()) {
       return;
     }
     install_everywhere(world);
     move_on(world, [&](int stage) {
-      const std::string value = std::to_string(copies) + " at " + std::to_string(stage);
+      const std::string value = std::to_string(replicas) + " at " + std::to_string(stage);
       set(world, 1 + stage % 3, world.key(written), value);
       expected.emplace_back(written, value);
       ++written;
@@ -167,7 +167,7 @@ TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
     if (testing::Test::HasFatalFailure()) {
       return;
     }
-    const size_t wanted = std::min<size_t>(copies == 0 ? 3 : copies, GetParam().nodes);
+    const size_t wanted = std::min<size_t>(replicas == 0 ? 3 : replicas, GetParam().nodes);
     for (const auto& [number, value] : expected) {
       const KeyRef key = world.key(number);
       for (NodeId node = 1; node <= world.peers.size(); ++node) {
@@ -203,7 +203,7 @@ TEST(LayerScenarios, QuorumMustAgreeOnTheKeysPartition) {
   World world(32, 3);
   const KeyRef key = world.key(1);
   set(world, 1, key, "old");
-  want_copies(world, 2);
+  set_replica_count(world, 2);
   world.install_config(world.peer(2));
   world.install_config(world.peer(3));
   const ClientToken token = submit(world, 1, operation_on(key, OpKind::kSet, "new"));
@@ -220,7 +220,7 @@ TEST(LayerScenarios, SplitReplicaInheritsTheBootstrapState) {
   World world(33, 3);
   set(world, 1, world.key(1), "v");
   world.peer(3).shard().replicas().at(kPartition).state = ReplicaState::kBootstrapping;
-  want_copies(world, 2);
+  set_replica_count(world, 2);
   world.install_config(world.peer(3));
   EXPECT_EQ(world.peer(3).shard().replicas().at(kLayer).state, ReplicaState::kBootstrapping);
   EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapping);
@@ -238,7 +238,7 @@ TEST(LayerScenarios, BootstrapRejectsPagesWithoutTheLayersKeys) {
   ASSERT_TRUE(world.cluster_config.moves.empty()) << "the ring is already balanced";
   install_everywhere(world);
   set(world, 1, key, "v");
-  want_copies(world, 4);
+  set_replica_count(world, 4);
   world.peer(3).shard().found_corrupt(key);
   world.install_config(world.peer(1));
   world.install_config(world.peer(2));
@@ -255,16 +255,16 @@ TEST(LayerScenarios, KeyIsCountedInItsNewPartitionAfterASplit) {
   World world(34, 3);
   const KeyRef key = world.key(1);
   set(world, 1, key, "v");
-  want_copies(world, 4);
+  set_replica_count(world, 4);
   install_everywhere(world);
   world.pass_ms(200);
   set(world, 1, key, "w");
   for (auto& peer : world.peers) {
-    LocalReplicas& copies = peer->shard().replicas();
-    EXPECT_EQ(copies.at(kPartition).tree.tree().keys(), 0U);
-    EXPECT_EQ(copies.at(kLayer).tree.tree().keys(), 1U);
-    EXPECT_EQ(copies.at(kLayer).count.live(world.now.cluster_ms), 1U);
-    EXPECT_EQ(copies.at(kPartition).count.live(world.now.cluster_ms), 0U);
+    LocalReplicas& replicas = peer->shard().replicas();
+    EXPECT_EQ(replicas.at(kPartition).tree.tree().keys(), 0U);
+    EXPECT_EQ(replicas.at(kLayer).tree.tree().keys(), 1U);
+    EXPECT_EQ(replicas.at(kLayer).count.live(world.now.cluster_ms), 1U);
+    EXPECT_EQ(replicas.at(kPartition).count.live(world.now.cluster_ms), 0U);
   }
 }
 
@@ -279,7 +279,7 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
   for (NodeId id = 1; id <= 3; ++id) {
     world.peer(id).hold(mark, state, world.now);
   }
-  want_copies(world, 2);
+  set_replica_count(world, 2);
   install_everywhere(world);
   const auto mark_of = [&](NodeId id, uint16_t partition) {
     return world.peer(id).shard().replicas().at(partition).mark;
@@ -330,12 +330,12 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
 TEST(LayerScenarios, ReadQuorumsOverlapWritesWhileNShrinks) {
   World world(37, 5, 3);
   const KeyRef key = world.key(1);
-  want_copies(world, 5, 3);
+  set_replica_count(world, 5, 3);
   install_everywhere(world);
   move_on(world, [](int) {});
   world.is_cut = [](NodeId from, NodeId to) { return (from <= 3) != (to <= 3); };
   set(world, 1, key, "v");
-  want_copies(world, 3, 2);
+  set_replica_count(world, 3, 2);
   install_everywhere(world);
   EXPECT_EQ(world.cluster_config.find_move(kLayer)->phase, MovePhase::kReadOld);
   const ClientToken token = submit(world, 5, operation_on(key, OpKind::kRead));
@@ -354,14 +354,14 @@ TEST(LayerScenarios, ReadQuorumsOverlapWritesWhileNShrinks) {
 TEST(LayerScenarios, WriteQuorumsOverlapBeforeNShrinks) {
   World world(39, 5, 3);
   const KeyRef key = world.key(1);
-  want_copies(world, 5, 3);
+  set_replica_count(world, 5, 3);
   install_everywhere(world);
   move_on(world, [](int) {});
   ++world.cluster_config.epoch;
-  Keyspace row;
-  row.pattern = "k*";
-  row.replicas = row.read = row.write = 2;
-  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
+  Keyspace keyspace;
+  keyspace.pattern = "k*";
+  keyspace.replicas = keyspace.read = keyspace.write = 2;
+  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, keyspace));
   ASSERT_TRUE(add_layers(&world.cluster_config));
   install_everywhere(world);
   world.is_cut = [](NodeId from, NodeId to) { return (from <= 3) != (to <= 3); };
@@ -386,7 +386,7 @@ void gone(World& world, NodeId node) {
 TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   World world(38, 4, 2);
   const KeyRef key = world.key(1);
-  want_copies(world, 4);
+  set_replica_count(world, 4);
   install_everywhere(world);
   move_on(world, [](int) {});
   const State held = world.state(5, kLongAgoMs, "10");
@@ -411,7 +411,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   install_everywhere(world);
   gone(world, 4);
   move_on(world, [](int) {});
-  want_copies(world, 3);
+  set_replica_count(world, 3);
   install_everywhere(world);
   gone(world, 4);
   // Only node 3 has the write, and it is unresponsive. A command must not succeed without it.
@@ -438,7 +438,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
 // Layers with undeliverable hints must not delay the hints of other partitions.
 TEST(LayerScenarios, HintsOfAllPartitionsAreDeliveredAtOnce) {
   World world(39, 3);
-  want_copies(world, 2);
+  set_replica_count(world, 2);
   install_everywhere(world);
   move_on(world, [](int) {});
   gone(world, 3);
@@ -471,7 +471,7 @@ TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   for (const NodeId id : world.cluster_config.ring.owners(kPartition)) {
     world.peer(id).hold(KeyRef::round_mark(kPartition, kPartitions), state, world.now);
   }
-  want_copies(world, 4);
+  set_replica_count(world, 4);
   const Move* move = world.cluster_config.find_move(kLayer);
   ASSERT_NE(move, nullptr);
   shard::Shard& arriving = world.peer(move->new_replicas.back()).shard();
@@ -503,7 +503,7 @@ TEST(LayerScenarios, HintPendingDuringASplitObeysTheNewLayersRounds) {
   hint.record = record;
   world.pending_loads_of_100 = 100;
   world.peer(4).shard().receive(1, hint, world.now);
-  want_copies(world, 2);
+  set_replica_count(world, 2);
   install_everywhere(world);
   RoundCall bar;
   bar.id = 1;

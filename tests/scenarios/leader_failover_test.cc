@@ -108,7 +108,7 @@ TEST_F(Failover, BrokenLinksAreRelayedWithoutElections) {
   EXPECT_EQ(total(&core::ShardMetrics::leader_elections), 1U);
 }
 
-TEST_F(Failover, FirstReplicaLeadsAgainAfterItsReturn) {
+TEST_F(Failover, PreferredReplicaLeadsAgainAfterItsReturn) {
   take_down(1);
   EXPECT_EQ(run(4, increment()).integer, 1);
   heal();

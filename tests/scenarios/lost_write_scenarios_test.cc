@@ -190,7 +190,7 @@ TEST(LostWriteScenarios, LateTombstoneDoesNotDeleteANewerWrite) {
 // accumulated (https://github.com/basho/riak_kv/issues/1046). In Kindred, only one node coordinates
 // a DPUT, and it replicates the resulting state.
 TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
-  Store store(4, /*nodes=*/5, /*copies=*/3);
+  Store store(4, /*nodes=*/5, /*replicas=*/3);
   store.pulls_configs = true;
   ClientContext context;
   int number = 0;
@@ -221,7 +221,7 @@ TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
 // (https://github.com/basho/riak_kv/issues/1754). Kindred reports an unknown outcome if another
 // write may have replaced a forwarded one.
 TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
-  Store store(5, /*nodes=*/4, /*copies=*/3);
+  Store store(5, /*nodes=*/4, /*replicas=*/3);
   store.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 4; };
   const ClientToken first = store.submit(4, store.operation(OpKind::kSet, "one"));
   store.pass_ms(20);
@@ -241,7 +241,7 @@ TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
 // A join could lose writes that only the old replicas acknowledge while reads already use the new
 // ones. A moving partition therefore needs W old and W new replicas.
 TEST(LostWriteScenarios, OldReplicasAloneCannotAcknowledgeDuringAMove) {
-  Store store(6, /*nodes=*/5, /*copies=*/3);
+  Store store(6, /*nodes=*/5, /*replicas=*/3);
   store.plan_move({1, 4, 5}, membership::MovePhase::kReadOld);
   store.install_everywhere();
   ASSERT_EQ(store.run(3, store.operation(OpKind::kSet, "before")).code, OutcomeCode::kOk);

@@ -36,12 +36,12 @@ const core::LocalReplica& copy(World& world, NodeId id) {
   return world.peer(id).shard().replicas().at(kPartition);
 }
 
-/// Restarts a node with an empty engine and its replicas in the state `copies`.
-Peer& begin_anew(World& world, NodeId id, core::ReplicaState copies) {
+/// Restarts a node with an empty engine and its replicas in the state `replica_state`.
+Peer& restart_empty(World& world, NodeId id, core::ReplicaState replica_state) {
   world.peers[id - 1] = std::make_unique<Peer>(world, id);
   Peer& peer = world.peer(id);
   peer.shard().set_cluster(std::make_shared<membership::ClusterConfig>(world.cluster_config),
-                           copies, world.now);
+                           replica_state, world.now);
   return peer;
 }
 void see_all(World& world, Peer& peer) {
@@ -66,7 +66,7 @@ TEST(ReapProgress, BootstrappingReplicaDiscardsItsEarlierVote) {
   ASSERT_EQ(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, core::ReplicaState::kBootstrapping);
+  Peer& back = restart_empty(world, 3, core::ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.clean, 0U);
@@ -93,7 +93,7 @@ TEST(ReapProgress, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   ASSERT_NE(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, core::ReplicaState::kBootstrapping);
+  Peer& back = restart_empty(world, 3, core::ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.round, 0U);
@@ -140,7 +140,7 @@ void reap_at_owners(World& world, const KeyRef& key) {
 // A hint for a former replica is sent to all current replicas, including the node that holds it.
 // They all reject it because it predates the reap round, so it must be dropped.
 TEST(ReapProgress, StaleHintRejectedByItsOwnNodeIsDropped) {
-  World world(33, /*nodes=*/4, /*copies=*/3);
+  World world(33, /*nodes=*/4, /*replicas=*/3);
   const KeyRef key = world.key(1);
   reap_at_owners(world, key);
   KeyRef hint = key;
@@ -156,7 +156,7 @@ TEST(ReapProgress, StaleHintRejectedByItsOwnNodeIsDropped) {
 
 // A rejected hint that was written after the round is relabelled and delivered.
 TEST(ReapProgress, NewHintRejectedByItsOwnNodeIsDelivered) {
-  World world(34, /*nodes=*/4, /*copies=*/3);
+  World world(34, /*nodes=*/4, /*replicas=*/3);
   reap_at_owners(world, world.key(1));
   KeyRef hint = world.key(2);
   const KeyRef fresh = hint;

@@ -267,7 +267,7 @@ TEST(ReapRaces, FarFutureRoundErasesNoReplica) {
 
 /// Restores nodes 2 and 3 from backups that predate a round. They acknowledge a write to `fresh`
 /// while node 1 is unreachable, and then the network heals.
-void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_bytes_max) {
+void write_at_restored_replicas(World& world, const KeyRef& fresh, uint64_t hint_bytes_max) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);
@@ -299,7 +299,7 @@ void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_b
 TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
-  write_at_copies_put_back(world, fresh, /*hint_bytes_max=*/0);
+  write_at_restored_replicas(world, fresh, /*hint_bytes_max=*/0);
   world.pass_ms(5000);  // The replicas bootstrap and rebuild their trees.
   exchange(world);
   world.pass_ms(5000);
@@ -315,7 +315,7 @@ TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
 TEST(ReapRaces, NewHintOfARestoredReplicaIsDelivered) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
-  write_at_copies_put_back(world, fresh, core::ShardConfig{}.hint_bytes_max);
+  write_at_restored_replicas(world, fresh, core::ShardConfig{}.hint_bytes_max);
   world.pass_ms(1000);
   EXPECT_FALSE(held(world.peer(1), fresh).siblings.empty());
   EXPECT_EQ(world.peer(2).shard().hints().pending_count(), 0U);
@@ -356,7 +356,7 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
 
 // Only a replica of a partition may drive its reap rounds.
 TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
-  World world(30, /*nodes=*/4, /*copies=*/3);
+  World world(30, /*nodes=*/4, /*replicas=*/3);
   const KeyRef key = world.key(1);
   const State deleted = tombstone(world);
   hold_everywhere(world, key, deleted);

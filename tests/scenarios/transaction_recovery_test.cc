@@ -11,10 +11,10 @@ class TransactionRecovery : public TransactionCluster {
   /// Gives the key an N of its own, which splits its partition.
   void split_off(size_t key) {
     ++world_.cluster_config.epoch;
-    Keyspace row;
-    row.pattern = get(key).key.key;
-    row.replicas = 4;
-    ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, row));
+    Keyspace keyspace;
+    keyspace.pattern = get(key).key.key;
+    keyspace.replicas = 4;
+    ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, keyspace));
     ASSERT_TRUE(membership::add_layers(&world_.cluster_config));
     membership::split_groups(&world_.cluster_config);
     for (auto& peer : world_.peers) {

@@ -103,7 +103,7 @@ void check_cluster(std::string_view fields) {
   require(decode_cluster(fields, &cluster) != ClusterBytes::kValid || fields.size() >= 18);
 }
 
-void check_saved_copy(std::string_view fields) {
+void check_saved_replica(std::string_view fields) {
   std::string bytes;
   ByteWriter writer(&bytes);
   writer.u8(3);   // the format version
@@ -132,7 +132,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   const std::string_view rest = input.substr(1);
   if ((input.front() & 4) != 0) {
-    kindred::check_saved_copy(rest);
+    kindred::check_saved_replica(rest);
     return 0;
   }
   switch (input.front() & 3) {

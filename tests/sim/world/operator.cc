@@ -81,27 +81,28 @@ void Operator::change_replica_count() {
   if (ready.empty()) {
     return;
   }
-  Keyspace row = cluster_.plan().rules[key];
-  row.pattern = is_around ? "key:*" : std::string(cluster_.keys()[key].key);
+  Keyspace keyspace = cluster_.plan().rules[key];
+  keyspace.pattern = is_around ? "key:*" : std::string(cluster_.keys()[key].key);
   if (is_around) {
-    row.has_registers = true;
-    row.resolver = kResolverLww;
+    keyspace.has_registers = true;
+    keyspace.resolver = kResolverLww;
   }
-  row.replicas = replicas;
+  keyspace.replicas = replicas;
   // Without its own N, the keyspace may inherit a larger one, and these quorums would not overlap.
   if (cluster_.plan().has_sites()) {
-    row.replicas = replicas == 2 ? 6 : replicas;  // Every site keeps a replica.
+    keyspace.replicas = replicas == 2 ? 6 : replicas;  // Every site keeps a replica.
   } else if (has_fewest_quorums && replicas != 0) {
-    row.read = row.write = static_cast<uint8_t>(replicas / 2 + 1);
+    keyspace.read = keyspace.write = static_cast<uint8_t>(replicas / 2 + 1);
   }
   is_changing_n_ = true;
   if (cluster_.trace().on()) {
-    cluster_.trace().add(cluster_.queue().now_us(), "the operator wants " + keyspace_text(row));
+    cluster_.trace().add(cluster_.queue().now_us(),
+                         "the operator wants " + keyspace_text(keyspace));
   }
   cluster_.node(ready[which % ready.size()])
       .ask_edit(
-          [row](ClusterConfig* next) {
-            return put_keyspace(next->keyspaces, row)
+          [keyspace](ClusterConfig* next) {
+            return put_keyspace(next->keyspaces, keyspace)
                        ? Result<>()
                        : Result<>(make_error("ERR too many keyspaces"));
           },

@@ -21,15 +21,15 @@ class Histories {
 
   /// Generates a new history and returns every state that the replicas went through.
   std::vector<State> next() {
-    copies_.assign(3, State{});
+    replicas_.assign(3, State{});
     actors_ = {1, 2, 3};
     contexts_.assign(2, ClientContext{});
     time_ = 1;
     std::vector<State> states{State{}};
     for (uint64_t left = 4 + below(16); left > 0; --left) {
-      const size_t at = below(copies_.size());
+      const size_t at = below(replicas_.size());
       step(at);
-      states.push_back(copies_[at]);
+      states.push_back(replicas_[at]);
     }
     return states;
   }
@@ -37,13 +37,13 @@ class Histories {
  private:
   void step(size_t at) {
     time_ += below(2);
-    State& state = copies_[at];
+    State& state = replicas_[at];
     ClientContext& context = contexts_[below(contexts_.size())];
     switch (below(10)) {
       case 0:
       case 1:
       case 2:
-        state = merge(state, copies_[below(copies_.size())]);
+        state = merge(state, replicas_[below(replicas_.size())]);
         return;
       case 3:
         context = context_of_read(state);
@@ -85,7 +85,7 @@ class Histories {
     const NewVersion version = new_version(first);
     apply_register(state, first, &version);
     const CausalContext first_try = state.context;
-    state = merge(state, copies_[below(copies_.size())]);
+    state = merge(state, replicas_[below(replicas_.size())]);
     const Dot second = new_dot(state, at, 0);
     const NewVersion again = new_version(second);
     apply_restamp(state, first_try, second, &again);
@@ -104,7 +104,7 @@ class Histories {
   }
 
   std::mt19937_64 prng_;
-  std::vector<State> copies_;
+  std::vector<State> replicas_;
   std::vector<ActorId> actors_;
   std::vector<ClientContext> contexts_;
   Stamp time_ = 1;

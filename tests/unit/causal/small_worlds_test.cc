@@ -21,20 +21,20 @@ struct Event {
   Dot dot;
   bool is_register = false;
   bool has_value = false;
-  Events kills = 0;
+  Events replaces = 0;
 };
 
 /// The events that a replica knows about.
-struct Learnt {
-  Events met = 0;      // events received in full
-  Events vouched = 0;  // events received, or covered by a client's read context
-  Events named = 0;    // events listed as single dots in a client's write context
-  Events floors = 0;   // register events whose dots count as floor
+struct KnownEvents {
+  Events received = 0;  // events received in full
+  Events covered = 0;   // events received, or covered by a client's read context
+  Events named = 0;     // events listed as single dots in a client's write context
+  Events floors = 0;    // register events whose dots count as floor
 
-  Events all() const { return met | vouched | named; }
-  void join(const Learnt& other) {
-    met |= other.met;
-    vouched |= other.vouched;
+  Events all() const { return received | covered | named; }
+  void join(const KnownEvents& other) {
+    received |= other.received;
+    covered |= other.covered;
     named |= other.named;
     floors |= other.floors;
   }
@@ -42,10 +42,10 @@ struct Learnt {
 
 /// What a client's context stands for.
 struct Held {
-  Events vouched = 0;
+  Events covered = 0;
   Events named = 0;
   Events floors = 0;
-  Events all() const { return vouched | named; }
+  Events all() const { return covered | named; }
 };
 
 struct Client {
@@ -53,21 +53,21 @@ struct Client {
   Held held;
 };
 
-constexpr size_t kCopiesMax = 3;
+constexpr size_t kReplicasMax = 3;
 constexpr size_t kClientsMax = 2;
 
 struct World {
-  std::array<State, kCopiesMax> copies;
-  std::array<Learnt, kCopiesMax> learnt;
+  std::array<State, kReplicasMax> replicas;
+  std::array<KnownEvents, kReplicasMax> known;
   std::array<Client, kClientsMax> clients;
   std::vector<Event> events;
 };
 
 struct Size {
-  size_t copies = 2;
+  size_t replicas = 2;
   size_t clients = 1;
   int steps = 5;
-  std::array<int, kCopiesMax> skews{};
+  std::array<int, kReplicasMax> skews{};
 };
 
 enum class Write { kPut, kRemove, kBlind, kSet, kDelete };
@@ -81,7 +81,7 @@ class Worlds {
   uint64_t with_siblings() const { return with_siblings_; }
 
  private:
-  static constexpr ActorId actor_of(size_t copy) { return 101 + copy; }
+  static constexpr ActorId actor_of(size_t replica) { return 101 + replica; }
 
   static Dot floor_of(const World& world, Events floors) {
     Dot floor;
@@ -92,14 +92,14 @@ class Worlds {
   }
 
   /// Returns the events whose values a replica must expose.
-  static Events alive(const World& world, const Learnt& learnt) {
-    const Dot floor = floor_of(world, learnt.floors);
+  static Events alive(const World& world, const KnownEvents& known) {
+    const Dot floor = floor_of(world, known.floors);
     Events dead = 0;
     Events shown = 0;
-    for (Events rest = learnt.met; rest != 0; rest &= rest - 1) {
+    for (Events rest = known.received; rest != 0; rest &= rest - 1) {
       const auto e = static_cast<size_t>(std::countr_zero(rest));
       const Event& event = world.events[e];
-      dead |= event.kills;
+      dead |= event.replaces;
       if (event.has_value && !(event.is_register && event.dot < floor)) {
         shown |= Events{1} << e;
       }
@@ -119,15 +119,15 @@ class Worlds {
     return result;
   }
 
-  void check(const World& world, size_t copy) {
+  void check(const World& world, size_t replica) {
     ++worlds_;
-    const State& state = world.copies[copy];
-    const Events expected = alive(world, world.learnt[copy]);
+    const State& state = world.replicas[replica];
+    const Events expected = alive(world, world.known[replica]);
     if (shown(world, state) != expected ||
-        state.floor != floor_of(world, world.learnt[copy].floors)) {
+        state.floor != floor_of(world, world.known[replica].floors)) {
       if (++failures_ <= 3) {
-        ADD_FAILURE() << "after " << world.events.size() << " events copy " << copy << " shows "
-                      << shown(world, state) << ", expected " << expected;
+        ADD_FAILURE() << "after " << world.events.size() << " events replica " << replica
+                      << " shows " << shown(world, state) << ", expected " << expected;
       }
     }
     with_siblings_ += state.siblings.size() > 1 ? 1 : 0;
@@ -142,47 +142,47 @@ class Worlds {
     if (steps == 0 || failures_ > 3) {
       return;
     }
-    for (size_t copy = 0; copy < size_.copies; ++copy) {
+    for (size_t replica = 0; replica < size_.replicas; ++replica) {
       for (size_t client = 0; client < size_.clients; ++client) {
-        read(world, copy, client, steps - 1);
-        write(world, Write::kBlind, copy, client, steps - 1);
+        read(world, replica, client, steps - 1);
+        write(world, Write::kBlind, replica, client, steps - 1);
         if (!world.clients[client].context.empty()) {
-          write(world, Write::kPut, copy, client, steps - 1);
-          write(world, Write::kRemove, copy, client, steps - 1);
+          write(world, Write::kPut, replica, client, steps - 1);
+          write(world, Write::kRemove, replica, client, steps - 1);
         }
       }
-      write(world, Write::kSet, copy, 0, steps - 1);
-      write(world, Write::kDelete, copy, 0, steps - 1);
-      for (size_t from = 0; from < size_.copies; ++from) {
-        if (from != copy && !includes(world.copies[copy], world.copies[from])) {
+      write(world, Write::kSet, replica, 0, steps - 1);
+      write(world, Write::kDelete, replica, 0, steps - 1);
+      for (size_t from = 0; from < size_.replicas; ++from) {
+        if (from != replica && !includes(world.replicas[replica], world.replicas[from])) {
           World next = world;
-          next.copies[copy] = merge(world.copies[copy], world.copies[from]);
-          next.learnt[copy].join(world.learnt[from]);
-          go_on(next, copy, steps - 1);
+          next.replicas[replica] = merge(world.replicas[replica], world.replicas[from]);
+          next.known[replica].join(world.known[from]);
+          go_on(next, replica, steps - 1);
         }
       }
     }
   }
 
-  void read(const World& world, size_t copy, size_t client, int steps) {
+  void read(const World& world, size_t replica, size_t client, int steps) {
     if (steps == 0) {
       return;  // A read in the last step cannot affect any check.
     }
-    const State& state = world.copies[copy];
-    const Learnt& learnt = world.learnt[copy];
+    const State& state = world.replicas[replica];
+    const KnownEvents& known = world.known[replica];
     Client reader;
     reader.context = context_of_read(state);
-    reader.held.floors = learnt.floors;
+    reader.held.floors = known.floors;
     // The context covers all events of the siblings' actors, or every event for a tombstone.
-    const Events siblings = alive(world, learnt);
-    for (Events rest = learnt.vouched; rest != 0; rest &= rest - 1) {
+    const Events siblings = alive(world, known);
+    for (Events rest = known.covered; rest != 0; rest &= rest - 1) {
       const auto e = static_cast<size_t>(std::countr_zero(rest));
       bool is_shown = siblings == 0;
       for (Events s = siblings; s != 0; s &= s - 1) {
         is_shown |= world.events[static_cast<size_t>(std::countr_zero(s))].dot.actor ==
                     world.events[e].dot.actor;
       }
-      reader.held.vouched |= is_shown ? Events{1} << e : 0;
+      reader.held.covered |= is_shown ? Events{1} << e : 0;
     }
     if (reader.context == world.clients[client].context) {
       return;
@@ -192,22 +192,22 @@ class Worlds {
     walk(next, steps);
   }
 
-  void write(const World& world, Write kind, size_t copy, size_t client, int steps) {
+  void write(const World& world, Write kind, size_t replica, size_t client, int steps) {
     World next = world;
-    State& state = next.copies[copy];
-    Learnt& learnt = next.learnt[copy];
+    State& state = next.replicas[replica];
+    KnownEvents& known = next.known[replica];
     Client writer;
     if (kind == Write::kPut || kind == Write::kRemove) {
       writer = world.clients[client];
     }
-    const int clock = 2 * (static_cast<int>(world.events.size()) + 1) + size_.skews[copy];
+    const int clock = 2 * (static_cast<int>(world.events.size()) + 1) + size_.skews[replica];
     const Stamp stamp = std::max({state.highest_stamp() + 1, writer.context.highest_stamp() + 1,
                                   static_cast<Stamp>(std::max(clock, 1))});
     Event event;
-    event.dot = {stamp, actor_of(copy)};
+    event.dot = {stamp, actor_of(replica)};
     event.is_register = kind == Write::kSet || kind == Write::kDelete;
     event.has_value = kind != Write::kRemove && kind != Write::kDelete;
-    event.kills = event.is_register ? learnt.all() : writer.held.all();
+    event.replaces = event.is_register ? known.all() : writer.held.all();
     NewVersion version;
     version.dot = event.dot;
     const NewVersion* given = event.has_value ? &version : nullptr;
@@ -218,16 +218,16 @@ class Worlds {
     }
     const Events own = Events{1} << world.events.size();
     next.events.push_back(event);
-    learnt.met |= own;
-    learnt.vouched |= own | writer.held.vouched;
-    learnt.named |= writer.held.named;
-    learnt.floors |= writer.held.floors | (event.is_register ? own : 0);
+    known.received |= own;
+    known.covered |= own | writer.held.covered;
+    known.named |= writer.held.named;
+    known.floors |= writer.held.floors | (event.is_register ? own : 0);
     if (!event.is_register) {
       writer.context = context_of_put(writer.context, state, event.dot);
-      writer.held.named = (writer.held.named & ~learnt.vouched) | own;
+      writer.held.named = (writer.held.named & ~known.covered) | own;
       next.clients[client] = writer;
     }
-    go_on(next, copy, steps);
+    go_on(next, replica, steps);
   }
 
   Size size_;

@@ -154,10 +154,10 @@ TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {
   EXPECT_EQ(keyspace_text(keyspace), "a* n 5 r 4");
 }
 
-Keyspace with_replicas(std::string pattern, uint8_t copies) {
+Keyspace with_replicas(std::string pattern, uint8_t replicas) {
   Keyspace keyspace;
   keyspace.pattern = std::move(pattern);
-  keyspace.replicas = copies;
+  keyspace.replicas = replicas;
   return keyspace;
 }
 

@@ -9,9 +9,9 @@ namespace {
 
 /// A cluster that grows and shrinks while its nodes die, are wiped and cut off. No removal is
 /// forced, so nothing that was committed may ever be undone.
-class Turmoil {
+class ClusterWithFaults {
  public:
-  explicit Turmoil(uint64_t prng_seed) : world_(prng_seed, settings(prng_seed)) {
+  explicit ClusterWithFaults(uint64_t prng_seed) : world_(prng_seed, settings(prng_seed)) {
     const std::size_t founders = 1 + below(4);
     for (std::size_t node = 0; node < founders; ++node) {
       std::vector<std::size_t> seeds;
@@ -63,7 +63,7 @@ class Turmoil {
   }
 
   /// Heals all faults. Returns whether the remaining members converge and finish their moves.
-  bool calms_down() {
+  bool heals_and_converges() {
     world_.set_loss(0);
     for (std::size_t a = 0; a < count_; ++a) {
       for (std::size_t b = 0; b <= a; ++b) {
@@ -148,19 +148,19 @@ class Turmoil {
 
 TEST(RingChangeRandom, EachEpochHasOneConfigThatFollowsFromTheOneBefore) {
   uint64_t epochs = 0;
-  std::size_t calm = 0;
+  std::size_t converged = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 250; ++prng_seed) {
     SCOPED_TRACE("prng_seed " + std::to_string(prng_seed));
-    Turmoil turmoil(prng_seed);
+    ClusterWithFaults cluster(prng_seed);
     for (std::size_t act = 0; act < 30; ++act) {
-      turmoil.act();
+      cluster.act();
     }
-    calm += turmoil.calms_down();
-    epochs += turmoil.epoch();
-    ASSERT_EQ(turmoil.world().config_violation(), "");
+    converged += cluster.heals_and_converges();
+    epochs += cluster.epoch();
+    ASSERT_EQ(cluster.world().config_violation(), "");
   }
   EXPECT_GT(epochs, 1'000u);
-  EXPECT_GT(calm, 165u);
+  EXPECT_GT(converged, 165u);
 }
 
 // A vote sent before it is synced could be lost. This test crashes nodes around each sync while

@@ -127,7 +127,7 @@ TEST(RingPlan, LeavingMemberGoesOnceItHoldsNothing) {
   }
   EXPECT_TRUE(cluster_config.moves.empty());
   EXPECT_EQ(replicas_on(cluster_config, 2), 0u);
-  ASSERT_NE(cluster_config.find_member(2), nullptr) << "it has copies to hand over";
+  ASSERT_NE(cluster_config.find_member(2), nullptr) << "it has replicas to hand off";
   cluster_config = settled(cluster_config);
   EXPECT_EQ(cluster_config.find_member(2), nullptr);
 }

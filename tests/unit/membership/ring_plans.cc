@@ -83,16 +83,17 @@ std::size_t replicas_on(const ClusterConfig& cluster_config, NodeId node) {
   return static_cast<std::size_t>(std::ranges::count(cluster_config.ring.flat_replicas(), node));
 }
 
-Keyspace with_replicas(std::string pattern, uint8_t copies) {
-  Keyspace row;
-  row.pattern = std::move(pattern);
-  row.replicas = copies;
-  return row;
+Keyspace with_replicas(std::string pattern, uint8_t replicas) {
+  Keyspace keyspace;
+  keyspace.pattern = std::move(pattern);
+  keyspace.replicas = replicas;
+  return keyspace;
 }
 
-ClusterConfig with_row(const ClusterConfig& cluster_config, std::string pattern, uint8_t copies) {
+ClusterConfig with_keyspace(const ClusterConfig& cluster_config, std::string pattern,
+                            uint8_t replicas) {
   ClusterConfig next = next_config(cluster_config);
-  EXPECT_TRUE(put_keyspace(next.keyspaces, with_replicas(std::move(pattern), copies)));
+  EXPECT_TRUE(put_keyspace(next.keyspaces, with_replicas(std::move(pattern), replicas)));
   EXPECT_TRUE(add_layers(&next));
   start_moves(&next);
   EXPECT_TRUE(is_valid(next));

@@ -38,10 +38,10 @@ membership::ClusterConfig settled(membership::ClusterConfig cluster_config);
 
 std::size_t replicas_on(const membership::ClusterConfig& cluster_config, NodeId node);
 
-Keyspace with_replicas(std::string pattern, uint8_t copies);
+Keyspace with_replicas(std::string pattern, uint8_t replicas);
 
 /// Returns the configuration after KEYSPACE SET. Fails the test if that is refused.
-membership::ClusterConfig with_row(const membership::ClusterConfig& cluster_config,
-                                   std::string pattern, uint8_t copies);
+membership::ClusterConfig with_keyspace(const membership::ClusterConfig& cluster_config,
+                                        std::string pattern, uint8_t replicas);
 
 }  // namespace kindred::membership_test

@@ -85,7 +85,7 @@ TEST(SitePlan, RandomClustersAreSpreadEvenlyAndSettle) {
       member.zone = std::to_string(random() % 3);
       member.weight = static_cast<uint32_t>(1 + random() % 3);
     }
-    config = with_row(config, "a*", factor());
+    config = with_keyspace(config, "a*", factor());
     config = after(config, {ChangeKind::kReplicas, 0, {}, factor()});
     config = settled(after_matching(config, {leave_of(1)}));
     expect_even_spread(config);
@@ -150,7 +150,7 @@ TEST(SitePlan, RemovalsKeepTheQuorumsOfTheRaisedN) {
 }
 
 TEST(SitePlan, LosingASiteLowersEveryNOnceTheSurvivorsHaveCaughtUp) {
-  const ClusterConfig before = settled(with_row(formed_in("wwweeeee", 6), "a*", 8));
+  const ClusterConfig before = settled(with_keyspace(formed_in("wwweeeee", 6), "a*", 8));
   const ClusterConfig moving = after_matching(before, {remove_of(1), remove_of(2), remove_of(3)});
   EXPECT_EQ(moving.replicas_for_quorum(0), 6U);
   EXPECT_EQ(moving.replicas_for_quorum(kSitePartitions), 8U);
@@ -161,8 +161,8 @@ TEST(SitePlan, LosingASiteLowersEveryNOnceTheSurvivorsHaveCaughtUp) {
 }
 
 TEST(SitePlan, AKeyspaceKeepsItsOwnNWhenTheDefaultChanges) {
-  const ClusterConfig config =
-      settled(after(with_row(formed_in("eeeee", 3), "a*", 3), {ChangeKind::kReplicas, 0, {}, 5}));
+  const ClusterConfig config = settled(
+      after(with_keyspace(formed_in("eeeee", 3), "a*", 3), {ChangeKind::kReplicas, 0, {}, 5}));
   ASSERT_EQ(config.ring.layers(), 2U);
   EXPECT_EQ(config.ring.owners(0).size(), 5U);
   EXPECT_EQ(config.ring.owners(kSitePartitions).size(), 3U);

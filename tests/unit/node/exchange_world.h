@@ -154,11 +154,12 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   shard::Shard shard_;
 };
 
-/// A cluster of nodes numbered from 1 that exchange serialized messages. The first `copies` nodes
+/// A cluster of nodes numbered from 1 that exchange serialized messages. The first `replicas` nodes
 /// (all nodes if it is 0) replicate every partition.
 class World {
  public:
-  explicit World(uint64_t prng_seed, uint32_t nodes = 2, uint32_t copies = 0) : random(prng_seed) {
+  explicit World(uint64_t prng_seed, uint32_t nodes = 2, uint32_t replicas = 0)
+      : random(prng_seed) {
     for (NodeId id = 1; id <= nodes; ++id) {
       peers.push_back(std::make_unique<Peer>(*this, id));
       membership::Member member;
@@ -167,7 +168,7 @@ class World {
       cluster_config.members.push_back(member);
     }
     cluster_config.epoch = 1;
-    cluster_config.replicas = copies == 0 ? nodes : copies;
+    cluster_config.replicas = replicas == 0 ? nodes : replicas;
     cluster_config.epochs.assign(kPartitions, 1);
     std::vector<NodeId> owners;
     for (NodeId id = 1; id <= cluster_config.replicas; ++id) {
@@ -183,8 +184,8 @@ class World {
     for (uint32_t p = 0; p < kPartitions; ++p) {
       flat.insert(flat.end(), owners.begin(), owners.end());
     }
-    const auto copies = static_cast<uint32_t>(owners.size());
-    cluster_config.ring = Ring::make(kPartitions, copies, copies, flat).value();
+    const auto replicas = static_cast<uint32_t>(owners.size());
+    cluster_config.ring = Ring::make(kPartitions, replicas, replicas, flat).value();
   }
 
   void install(Stamp flush_stamp) {

@@ -55,7 +55,7 @@ TEST(Flush, RejectedSetRetriesWithANewerTimestamp) {
   EXPECT_GT(node.outcome(token).dot.stamp, flush.stamp);
 }
 
-TEST(Flush, TheSweepErasesTheDeadAndKeepsNewerWrites) {
+TEST(Flush, TheSweepErasesFlushedKeysAndKeepsNewerWrites) {
   Node node({1});
   Operation old = Node::set("old");
   old.key = Node::key("dead");

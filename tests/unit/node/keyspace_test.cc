@@ -27,9 +27,9 @@ Keyspace without_registers() {
 }
 
 /// A single node whose key "k" has two siblings: "a" and the newer "b".
-class Alone {
+class SingleNode {
  public:
-  explicit Alone(const Keyspace& keyspace) : node({1}) {
+  explicit SingleNode(const Keyspace& keyspace) : node({1}) {
     node.set_keyspaces({keyspace});
     const State a = put_state({stamp_ms_from(node.now, -5), 9}, "a");
     const State b = put_state({stamp_ms_from(node.now, -4), 8}, "b");
@@ -55,19 +55,19 @@ class Alone {
 using Values = std::vector<std::string>;
 
 TEST(Keyspaces, PlainReadReturnsTheResolvedValue) {
-  Alone alone(resolved_by("join"));
-  const Outcome outcome = alone.read();
+  SingleNode single(resolved_by("join"));
+  const Outcome outcome = single.read();
   ASSERT_EQ(outcome.state.siblings.size(), 1U);
   EXPECT_EQ(text(outcome.state.siblings[0].value), "a+b");
-  EXPECT_EQ(alone.held(), (Values{"a", "b"})) << "reading writes nothing";
-  EXPECT_EQ(alone.node.shard().metrics().conflicts_hidden, 1U);
+  EXPECT_EQ(single.held(), (Values{"a", "b"})) << "reading writes nothing";
+  EXPECT_EQ(single.node.shard().metrics().conflicts_hidden, 1U);
 }
 
 TEST(Keyspaces, StateReadReturnsAllSiblings) {
-  Alone alone(resolved_by("join"));
-  EXPECT_EQ(alone.read(op_flag::kWantState).state.siblings.size(), 2U);
-  EXPECT_EQ(alone.node.shard().metrics().conflicts_hidden, 0U);
-  const Outcome both = alone.read(op_flag::kWantState | op_flag::kWantResolved);
+  SingleNode single(resolved_by("join"));
+  EXPECT_EQ(single.read(op_flag::kWantState).state.siblings.size(), 2U);
+  EXPECT_EQ(single.node.shard().metrics().conflicts_hidden, 0U);
+  const Outcome both = single.read(op_flag::kWantState | op_flag::kWantResolved);
   EXPECT_EQ(both.state.siblings.size(), 2U);
   EXPECT_EQ(text(both.value), "a+b");
 }
@@ -75,57 +75,57 @@ TEST(Keyspaces, StateReadReturnsAllSiblings) {
 TEST(Keyspaces, OtherKeysAreLeftAlone) {
   Keyspace other = resolved_by("join");
   other.pattern = "x*";
-  Alone alone(other);
-  EXPECT_EQ(alone.read().state.siblings.size(), 2U);
+  SingleNode single(other);
+  EXPECT_EQ(single.read().state.siblings.size(), 2U);
 }
 
 TEST(Keyspaces, ReadModifyWriteUsesTheResolvedValue) {
-  Alone alone(resolved_by("join"));
-  EXPECT_EQ(alone.run(Node::modify(Modification::kAppend, 0, "!")).integer, 4);
-  EXPECT_EQ(alone.held(), Values{"a+b!"});
+  SingleNode single(resolved_by("join"));
+  EXPECT_EQ(single.run(Node::modify(Modification::kAppend, 0, "!")).integer, 4);
+  EXPECT_EQ(single.held(), Values{"a+b!"});
 }
 
 TEST(Keyspaces, EqualValuesAreNoConflict) {
-  Alone alone(resolved_by(std::string(kResolverSiblings)));
-  const State a = put_state({stamp_ms_from(alone.node.now, -5), 9}, "same");
-  const State b = put_state({stamp_ms_from(alone.node.now, -4), 8}, "same");
-  alone.node.ports.hold("k", merge(a, b));
-  EXPECT_EQ(alone.run(Node::modify(Modification::kAppend, 0, "!")).integer, 5);
+  SingleNode single(resolved_by(std::string(kResolverSiblings)));
+  const State a = put_state({stamp_ms_from(single.node.now, -5), 9}, "same");
+  const State b = put_state({stamp_ms_from(single.node.now, -4), 8}, "same");
+  single.node.ports.hold("k", merge(a, b));
+  EXPECT_EQ(single.run(Node::modify(Modification::kAppend, 0, "!")).integer, 5);
 }
 
 TEST(Keyspaces, UnresolvedSiblingsFailReadModifyWrite) {
   for (const std::string resolver : {"siblings", "one that is not loaded here"}) {
-    Alone alone(resolved_by(resolver));
-    EXPECT_EQ(alone.read().state.siblings.size(), 2U) << "the newest is what a GET shows";
-    const Outcome refused = alone.run(Node::modify(Modification::kAppend, 0, "!"));
+    SingleNode single(resolved_by(resolver));
+    EXPECT_EQ(single.read().state.siblings.size(), 2U) << "the newest is what a GET shows";
+    const Outcome refused = single.run(Node::modify(Modification::kAppend, 0, "!"));
     EXPECT_EQ(refused.code, OutcomeCode::kConflict);
     EXPECT_EQ(refused.seen, 2);
-    EXPECT_EQ(alone.run(Node::modify(Modification::kGetDelete)).code, OutcomeCode::kConflict);
-    EXPECT_EQ(alone.held(), (Values{"a", "b"}));
-    EXPECT_EQ(alone.run(Node::modify(Modification::kExpire)).code, OutcomeCode::kOk);
-    EXPECT_EQ(alone.run(Node::set("c")).code, OutcomeCode::kOk) << "an order to replace them";
-    EXPECT_EQ(alone.held(), Values{"c"});
+    EXPECT_EQ(single.run(Node::modify(Modification::kGetDelete)).code, OutcomeCode::kConflict);
+    EXPECT_EQ(single.held(), (Values{"a", "b"}));
+    EXPECT_EQ(single.run(Node::modify(Modification::kExpire)).code, OutcomeCode::kOk);
+    EXPECT_EQ(single.run(Node::set("c")).code, OutcomeCode::kOk) << "an order to replace them";
+    EXPECT_EQ(single.held(), Values{"c"});
   }
 }
 
 TEST(Keyspaces, AppliesTheDefaultTtl) {
   Keyspace keyspace = keyspace_of_k();
   keyspace.ttl_ms = 60'000;
-  Alone alone(keyspace);
-  const uint64_t expires_ms = alone.node.now.cluster_ms + 60'000;
-  const auto held_expiry = [&] { return alone.node.ports.held("k").siblings[0].expire_at_ms; };
-  alone.run(Node::set("c"));
+  SingleNode single(keyspace);
+  const uint64_t expires_ms = single.node.now.cluster_ms + 60'000;
+  const auto held_expiry = [&] { return single.node.ports.held("k").siblings[0].expire_at_ms; };
+  single.run(Node::set("c"));
   EXPECT_EQ(held_expiry(), expires_ms);
-  alone.run(Node::modify(Modification::kPersist));
+  single.run(Node::modify(Modification::kPersist));
   EXPECT_EQ(held_expiry(), 0U) << "PERSIST means it";
-  alone.run(Node::modify(Modification::kAppend, 0, "!"));
+  single.run(Node::modify(Modification::kAppend, 0, "!"));
   EXPECT_EQ(held_expiry(), 0U) << "it is the same value's life";
-  alone.run(Node::modify(Modification::kDelete));
-  alone.run(Node::modify(Modification::kIncrement, 1));
+  single.run(Node::modify(Modification::kDelete));
+  single.run(Node::modify(Modification::kIncrement, 1));
   EXPECT_EQ(held_expiry(), expires_ms) << "a new one";
   Operation own = Node::set("d");
   own.expire_at_ms = expires_ms + 5;
-  alone.run(own);
+  single.run(own);
   EXPECT_EQ(held_expiry(), expires_ms + 5);
 }
 
@@ -193,9 +193,9 @@ TEST(Keyspaces, ASetThatCanNotReadIsRefusedAndNotApplied) {
 }
 
 TEST(Keyspaces, DelWithoutRegistersRemovesWhatItRead) {
-  Alone alone(without_registers());
-  EXPECT_EQ(alone.run(Node::modify(Modification::kDelete)).integer, 1);
-  const State held = alone.node.ports.held("k");
+  SingleNode single(without_registers());
+  EXPECT_EQ(single.run(Node::modify(Modification::kDelete)).integer, 1);
+  const State held = single.node.ports.held("k");
   EXPECT_TRUE(held.siblings.empty());
   EXPECT_TRUE(held.floor.is_zero());
 }

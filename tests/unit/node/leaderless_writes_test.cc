@@ -25,7 +25,7 @@ TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
     node.submit(Node::typed({.what = calls::What::kPut, .arguments = {"f", value}}));
   }
   ASSERT_EQ(node.ports.take<Fetch>().size(), 1U);  // The second request is queued.
-  node.reown({1, 3, 2}, node.epoch() + 1);
+  node.set_owners({1, 3, 2}, node.epoch() + 1);
   for (int batch = 0; batch < 2; ++batch) {
     node.answer(node.ports.take<Fetch>().at(0), State(), FetchStatus::kNoHint);
     node.ack(node.ports.take<Replicate>().at(0));

@@ -94,7 +94,7 @@ TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   EXPECT_NE(node.actor(), before);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   node.submit(Node::read());
-  EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "a filling copy coordinates nothing";
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "a bootstrapping replica coordinates nothing";
   EXPECT_EQ(replicate(node, some_state(node)).status, AckStatus::kBootstrapping);
   EXPECT_EQ(node.ports.held("k"), some_state(node)) << "it stores what comes";
 }

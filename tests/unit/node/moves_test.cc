@@ -102,7 +102,7 @@ TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   const ClientToken token = node.submit(Node::set("v"));
   node.ports.take<Replicate>();
   const size_t stores = node.ports.stores.size();
-  node.reown({2, 3, 4}, kMoved);
+  node.set_owners({2, 3, 4}, kMoved);
   EXPECT_EQ(node.copy_state(), core::ReplicaState::kHandingOff);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
@@ -117,7 +117,7 @@ TEST(Moves, FormerOwnerForwardsAReadInFlight) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
-  node.reown({2, 3, 4}, kMoved);
+  node.set_owners({2, 3, 4}, kMoved);
   const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 2U);
@@ -133,7 +133,7 @@ TEST(Moves, FormerOwnerForwardsRequestsAwaitingStorage) {
   node.submit(Node::set("v"));
   const std::vector<Loading> loads = node.ports.loads;
   ASSERT_EQ(loads.size(), 1U);
-  node.reown({2, 3, 4}, kMoved);
+  node.set_owners({2, 3, 4}, kMoved);
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
   for (const Loading& load : loads) {
     node.shard().loaded(load.token, LoadStatus::kLoaded, State{}, node.now);
@@ -146,7 +146,7 @@ TEST(Moves, FormerOwnerRejectsAForwardedRequest) {
   Operation operation = Node::read();
   node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   node.ports.take<Fetch>();
-  node.reown({2, 3, 4}, kMoved);
+  node.set_owners({2, 3, 4}, kMoved);
   const std::vector<Sent> replies = node.ports.take<ForwardReply>();
   ASSERT_EQ(replies.size(), 1U);
   EXPECT_EQ(replies[0].as<ForwardReply>()->status, ForwardStatus::kRefused);
@@ -192,7 +192,7 @@ TEST(Moves, ReplicaRechecksTheEpochAfterALoad) {
       2, Replicate{7, kEpoch, {}, Node::key("k"), record, Durability::kLogged, false}, node.now);
   node.shard().receive(2, Fetch{8, kEpoch, Node::key("k"), true}, node.now);
   node.ports.load_status = LoadStatus::kLoaded;
-  node.reown({2, 3, 4}, kMoved);
+  node.set_owners({2, 3, 4}, kMoved);
   for (const Loading& load : std::vector<Loading>(node.ports.loads)) {
     node.shard().loaded(load.token, LoadStatus::kLoaded, State{}, node.now);
   }
@@ -333,7 +333,7 @@ TEST(Moves, StaleForwarderWaitsForTheConfig) {
   refuse(node, node.ports.take<Forward>()[0], ForwardStatus::kStale);
   EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   EXPECT_TRUE(node.ports.take<Forward>().empty());
-  node.reown({3, 4, 2}, kMoved);
+  node.set_owners({3, 4, 2}, kMoved);
   const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 3U);

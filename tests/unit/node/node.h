@@ -53,7 +53,7 @@ class Node {
   }
   Epoch epoch() const { return owners_epoch_; }
   /// Assigns kPartition to `owners` at `epoch`, with no move in progress.
-  void reown(const std::vector<NodeId>& owners, Epoch epoch) {
+  void set_owners(const std::vector<NodeId>& owners, Epoch epoch) {
     owners_ = owners;
     moves_.clear();
     owners_epoch_ = epoch;
@@ -95,15 +95,15 @@ class Node {
       member.is_leaving = is_leaving_ && node == kSelf;
       cluster_config->members.push_back(member);
     }
-    const size_t copies = std::max(owners_.size(), others_.size());
+    const size_t replicas = std::max(owners_.size(), others_.size());
     std::vector<NodeId> flat;
     for (uint32_t p = 0; p < kPartitions * layers; ++p) {
       std::vector<NodeId> list = p == kPartition ? owners_ : others_;
-      list.resize(copies);
+      list.resize(replicas);
       flat.insert(flat.end(), list.begin(), list.end());
     }
     cluster_config->ring = Ring::make(kPartitions * layers, cluster_config->replicas,
-                                      static_cast<uint32_t>(copies), flat, layers)
+                                      static_cast<uint32_t>(replicas), flat, layers)
                                .value();
     shard_.set_cluster(std::move(cluster_config), initial_replica_state, now);
     if (tells_rounds) {

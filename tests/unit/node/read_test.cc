@@ -177,7 +177,7 @@ TEST(Read, SkipsFailedOrBootstrappingReplicas) {
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> first = node.ports.take<Fetch>();
   node.answer(first[0], State{}, FetchStatus::kBootstrapping);
-  EXPECT_FALSE(node.replied(token)) << "a filling copy does not count";
+  EXPECT_FALSE(node.replied(token)) << "a bootstrapping replica does not count";
   const std::vector<Sent> second = node.ports.take<Fetch>();
   ASSERT_EQ(second.size(), 1U);
   EXPECT_NE(second[0].to, first[0].to);
@@ -218,7 +218,7 @@ TEST(Read, TimesOutByTicksAlone) {
   EXPECT_FALSE(node.shard().needs_tick());
 }
 
-TEST(Read, ADamagedAnswerIsNotBelieved) {
+TEST(Read, ADamagedAnswerIsNotTrusted) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
@@ -232,7 +232,7 @@ TEST(Read, ADamagedAnswerIsNotBelieved) {
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U) << "another is asked";
 }
 
-TEST(Read, ASlowOneIsHedgedWithinItsAllowance) {
+TEST(Read, ASlowReadIsHedgedWithinItsAllowance) {
   Node node;
   for (int i = 0; i < 40; ++i) {  // Forty reads earn two hedged reads.
     node.submit(Node::read());

@@ -235,7 +235,8 @@ TEST(Scan, DoesNotCountAReplicaWithADamagedRecord) {
   node.shard().range_read(node.ports.range_reads[0].token, true, entries, true, node.now);
   EXPECT_EQ(node.shard().metrics().quarantined_records, 1U);
   EXPECT_FALSE(node.ports.scanned(1));
-  EXPECT_FALSE(node.ports.take<FetchRange>().empty()) << "the third copy, or sources of a fill";
+  EXPECT_FALSE(node.ports.take<FetchRange>().empty())
+      << "the third replica, or sources of a bootstrap";
 
   FetchRange asked;
   asked.id = 77;

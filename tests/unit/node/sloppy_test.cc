@@ -139,7 +139,7 @@ TEST_F(Sloppy, ShrinkingTheReplicaListCausesNoSecondReply) {
   const ClientToken token = node_.submit(put);
   node_.ack(node_.ports.take<Replicate>()[0]);
   EXPECT_TRUE(node_.replied(token));
-  node_.reown({1}, 2);
+  node_.set_owners({1}, 2);
   EXPECT_EQ(node_.outcome(token).code, OutcomeCode::kOk);
   node_.pass_ms(2'500);
   EXPECT_EQ(node_.shard().operations_in_flight(), 0U);

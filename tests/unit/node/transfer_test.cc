@@ -26,7 +26,7 @@ class IncomingReplicaTest : public ::testing::Test {
  protected:
   IncomingReplicaTest() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kTransferEpoch); }
 
-  void fill_from(NodeId source, FetchStatus status = FetchStatus::kOk) {
+  void bootstrap_from(NodeId source, FetchStatus status = FetchStatus::kOk) {
     const std::vector<Sent> asked = range_requests(node);
     ASSERT_EQ(asked.size(), 1U);
     EXPECT_EQ(asked[0].to, source);
@@ -106,11 +106,11 @@ TEST_F(IncomingReplicaTest, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   EXPECT_EQ(transfers[0].partition, kPartition);
   EXPECT_EQ(transfers[0].state, ReplicaState::kArriving);
   EXPECT_EQ(transfers[0].source, 2U);
-  fill_from(2);
+  bootstrap_from(2);
   EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "W=2 of 3: N-W+1 is two";
   EXPECT_EQ(node.shard().transfers()[0].keys, 1U);
   node.ports.copy_changes = 0;
-  fill_from(3);
+  bootstrap_from(3);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_TRUE(node.shard().transfers().empty());
@@ -157,38 +157,38 @@ TEST_F(IncomingReplicaTest, PendingStoreDoesNotCompleteBootstrap) {
 // A source may be bootstrapping because it lost a write that now exists only on the third replica.
 TEST_F(IncomingReplicaTest, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
   node.pass_ms(5);
-  fill_from(2);
-  fill_from(3, FetchStatus::kBootstrapping);
+  bootstrap_from(2);
+  bootstrap_from(3, FetchStatus::kBootstrapping);
   EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
-  fill_from(4, FetchStatus::kBootstrapping);
+  bootstrap_from(4, FetchStatus::kBootstrapping);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped) << "nobody knows more";
 }
 
 TEST_F(IncomingReplicaTest, AsksASourceThatWasBootstrappingAgain) {
   node.shard().set_alive(4, false, node.now);
   node.pass_ms(5);
-  fill_from(2);
-  fill_from(3, FetchStatus::kBootstrapping);
+  bootstrap_from(2);
+  bootstrap_from(3, FetchStatus::kBootstrapping);
   node.pass_ms(5);
   EXPECT_TRUE(range_requests(node).empty()) << "not at once";
   node.pass_ms(2'500);
-  fill_from(3);
+  bootstrap_from(3);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
-  fill_from(2, FetchStatus::kStale);
+  bootstrap_from(2, FetchStatus::kStale);
   EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   node.pass_ms(5);
-  fill_from(3);
-  fill_from(4);
+  bootstrap_from(3);
+  bootstrap_from(4);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, RestartsInANewEpoch) {
   node.pass_ms(5);
-  fill_from(2);
+  bootstrap_from(2);
   node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   node.pass_ms(5);
@@ -210,7 +210,7 @@ TEST_F(IncomingReplicaTest, IsBootstrappingOnceItLosesWhatItAcked) {
   node.pass_ms(5);
   for (NodeId source : {2, 3, 4}) {
     EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
-    fill_from(source);
+    bootstrap_from(source);
   }
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
@@ -223,10 +223,10 @@ TEST_F(IncomingReplicaTest, KeepsBootstrappingIfThePhaseAdvancesEarly) {
 TEST_F(IncomingReplicaTest, IgnoresStoresFromAnAbandonedBootstrap) {
   node.ports.store_status = StoreStatus::kPending;
   node.pass_ms(5);
-  fill_from(2);
+  bootstrap_from(2);
   ASSERT_EQ(node.ports.stores.size(), 1U);
   node.ports.store_status = StoreStatus::kDone;
-  node.reown({2, 3, 4}, kTransferEpoch + 1);
+  node.set_owners({2, 3, 4}, kTransferEpoch + 1);
   node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
   node.pass_ms(5);
   node.shard().stored(node.ports.stores[0].token, true, node.now);
@@ -239,7 +239,7 @@ TEST_F(IncomingReplicaTest, IgnoresStoresFromAnAbandonedBootstrap) {
 }
 
 TEST_F(IncomingReplicaTest, IsHandedOffWhenItsMoveIsRolledBack) {
-  node.reown({2, 3, 4}, kTransferEpoch + 1);
+  node.set_owners({2, 3, 4}, kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   const ActorId actor = node.actor();
   node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
@@ -308,7 +308,7 @@ class OutgoingReplicaTest : public ::testing::Test {
  protected:
   OutgoingReplicaTest() : held(some_state(node)) {
     node.ports.hold("k", held);
-    node.reown({2, 3, 4}, kTransferEpoch);
+    node.set_owners({2, 3, 4}, kTransferEpoch);
   }
 
   /// Returns the requests for digests that the next tick has sent or found.
@@ -453,7 +453,7 @@ TEST_F(OutgoingReplicaTest, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   Node writer;
   const ClientToken token = writer.submit(Node::set("v"));
   writer.ports.take<Replicate>();
-  writer.reown({2, 3, 4}, kTransferEpoch);
+  writer.set_owners({2, 3, 4}, kTransferEpoch);
   const std::vector<Sent> writes = writer.ports.take<Replicate>();
   writer.pass_ms(5);
   for (int owner = 0; owner < 3; ++owner) {

@@ -161,7 +161,7 @@ TEST(ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
   Node node({2, 3, 4});
   node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(node.now, 300));
   answer_reads(node);
-  node.reown({1, 2, 3}, 2);
+  node.set_owners({1, 2, 3}, 2);
   answer_reads(node);
   EXPECT_TRUE(tree_of(node).is_exact());
 }

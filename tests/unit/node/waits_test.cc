@@ -121,7 +121,7 @@ TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
 }
 
 TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
-  node_.reown({1}, kEpoch + 1);
+  node_.set_owners({1}, kEpoch + 1);
   node_.ports.hold("k", members(1));
   Operation pop =
       Node::typed({.what = calls::What::kRemove, .type = kTypeSortedSet, .arguments = {"0"}});
@@ -140,7 +140,7 @@ TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
 class SimultaneousWakeupTest : public WaitsTest {
  protected:
   void SetUp() override {
-    node_.reown({1}, kEpoch + 1);
+    node_.set_owners({1}, kEpoch + 1);
     node_.ports.hold("k", members(2));
     node_.shard().receive(2, wait(kFirst), node_.now);
     node_.shard().await(wait(kSecond), node_.now);

@@ -100,7 +100,7 @@ TEST(Write, EndsOnceItsQuorumCannotBeMet) {
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0], AckStatus::kBootstrapping);
-  EXPECT_FALSE(node.replied(token)) << "a filling copy does not count";
+  EXPECT_FALSE(node.replied(token)) << "a bootstrapping replica does not count";
   node.shard().set_alive(3, false, node.now);
   ASSERT_TRUE(node.replied(token));
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumWrite);

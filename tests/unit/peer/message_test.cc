@@ -422,13 +422,13 @@ TEST_F(MessageTest, GarbageIsRejectedOrRoundTrips) {
   for (const Message& message : messages_) {
     const std::string bytes = bytes_of(message);
     for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
-      std::string spoilt = bytes;
-      spoilt[bit / 8] = static_cast<char>(spoilt[bit / 8] ^ (1 << (bit % 8)));
-      if (!read_all(reader_, spoilt, 1, &again)) {
+      std::string corrupted = bytes;
+      corrupted[bit / 8] = static_cast<char>(corrupted[bit / 8] ^ (1 << (bit % 8)));
+      if (!read_all(reader_, corrupted, 1, &again)) {
         ++refused;
       } else {
         ++accepted;
-        EXPECT_EQ(again, spoilt);
+        EXPECT_EQ(again, corrupted);
       }
     }
   }

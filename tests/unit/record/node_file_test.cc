@@ -240,12 +240,12 @@ TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   EXPECT_EQ(decode_cluster(summed(newer), &decoded), ClusterBytes::kVersionNewer);
   uint64_t valid = 0;
   for (size_t bit = 80; bit < (bytes.size() - 8) * 8; ++bit) {
-    std::string spoilt = bytes;
-    spoilt[bit / 8] = static_cast<char>(spoilt[bit / 8] ^ (1 << (bit % 8)));
-    spoilt = summed(spoilt);
-    if (decode_cluster(spoilt, &decoded) == ClusterBytes::kValid) {
+    std::string corrupted = bytes;
+    corrupted[bit / 8] = static_cast<char>(corrupted[bit / 8] ^ (1 << (bit % 8)));
+    corrupted = summed(corrupted);
+    if (decode_cluster(corrupted, &decoded) == ClusterBytes::kValid) {
       ++valid;
-      EXPECT_EQ(encode(decoded), spoilt);
+      EXPECT_EQ(encode(decoded), corrupted);
     }
   }
   EXPECT_GT(valid, 0U);

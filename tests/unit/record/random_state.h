@@ -27,18 +27,18 @@ class RandomStates {
   }
 
   State next() {
-    std::vector<State> copies(3);
+    std::vector<State> replicas(3);
     for (uint64_t left = 1 + below(12); left > 0; --left) {
-      const size_t at = below(copies.size());
+      const size_t at = below(replicas.size());
       if (below(4) == 0) {
-        copies[at] = merge(copies[at], copies[below(copies.size())]);
+        replicas[at] = merge(replicas[at], replicas[below(replicas.size())]);
       } else {
-        write(copies[at], at);
+        write(replicas[at], at);
       }
     }
-    State whole = copies[0];
-    for (uint64_t i = below(copies.size()); i > 0; --i) {
-      whole = merge(whole, copies[i]);
+    State whole = replicas[0];
+    for (uint64_t i = below(replicas.size()); i > 0; --i) {
+      whole = merge(whole, replicas[i]);
     }
     return whole;
   }

@@ -214,12 +214,12 @@ TEST(StateBytesTest, CorruptStatesNeverLoadAsAnotherEncodingOfAState) {
     }
     const std::string bytes = record.substr(kRecordChecksumBytes);
     for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
-      std::string spoilt = bytes;
-      spoilt[bit / 8] = static_cast<char>(spoilt[bit / 8] ^ (1 << (bit % 8)));
+      std::string corrupted = bytes;
+      corrupted[bit / 8] = static_cast<char>(corrupted[bit / 8] ^ (1 << (bit % 8)));
       State state;
-      if (load_state(spoilt, &state)) {
+      if (load_state(corrupted, &state)) {
         ++loaded;
-        ASSERT_EQ(state_bytes(state), spoilt);
+        ASSERT_EQ(state_bytes(state), corrupted);
       }
     }
   }

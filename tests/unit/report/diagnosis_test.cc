@@ -81,7 +81,7 @@ TEST_F(DiagnosisTest, AWaitingReplacementSaysWhy) {
   EXPECT_EQ(diagnosis().problems[0].remedy, "Node n3 waits because n2 is down.");
 }
 
-TEST_F(DiagnosisTest, ASilentNodeForbidsStoppingItsPartners) {
+TEST_F(DiagnosisTest, ASilentNodeForbidsStoppingTheOtherReplicas) {
   const ClusterReport before(seen_);
   EXPECT_EQ(before.nodes()[0].why_cannot_stop, "");
   seen_.answers.erase(3);

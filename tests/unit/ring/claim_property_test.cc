@@ -34,7 +34,7 @@ struct Tally {
 // Computes each node's ideal load by weighted water-filling, using floating-point bisection.
 class Ideal {
  public:
-  Ideal(const std::vector<ClaimMember>& members, std::uint32_t partitions, std::uint32_t copies)
+  Ideal(const std::vector<ClaimMember>& members, std::uint32_t partitions, std::uint32_t replicas)
       : partitions_(partitions) {
     for (const ClaimMember& member : members) {
       zones_[member.zone].push_back(member.weight);
@@ -42,9 +42,9 @@ class Ideal {
     const auto zone_count = static_cast<double>(zones_.size());
     for (const auto& zone : zones_) {
       const auto& weights = zone.second;
-      const bool zones_suffice = zone_count >= copies;
+      const bool zones_suffice = zone_count >= replicas;
       const double most =
-          zones_suffice ? 1 : std::min<double>(weights.size(), copies - zone_count + 1);
+          zones_suffice ? 1 : std::min<double>(weights.size(), replicas - zone_count + 1);
       const double least = zones_suffice ? 0 : 1;
       levels_[zone.first] = {solve([&](double l) { return load(weights, l); }, least * partitions),
                              solve([&](double l) { return load(weights, l); }, most * partitions)};
@@ -57,10 +57,10 @@ class Ideal {
           }
           return sum;
         },
-        static_cast<double>(partitions) * copies);
+        static_cast<double>(partitions) * replicas);
   }
 
-  double copies_of(const ClaimMember& member) {
+  double replicas_of(const ClaimMember& member) {
     const auto [lowest, highest] = levels_[member.zone];
     return std::min<double>(partitions_, member.weight * std::clamp(level_, lowest, highest));
   }
@@ -92,7 +92,7 @@ class Ideal {
 };
 
 struct Counts {
-  std::map<NodeId, std::uint32_t> copies;
+  std::map<NodeId, std::uint32_t> replicas;
   std::map<NodeId, std::uint32_t> firsts;
 };
 
@@ -113,7 +113,7 @@ void check_lists(const Ring& ring, const std::vector<ClaimMember>& members, Coun
       seen.insert(zone_of[node]);
       // No zone repeats until every zone has been used.
       ASSERT_EQ(seen.size(), std::min(nodes.size(), zones.size()));
-      ++counts.copies[node];
+      ++counts.replicas[node];
     }
     ++counts.firsts[list[0]];
   }
@@ -127,7 +127,7 @@ void check_balance(const Ring& ring, const std::vector<ClaimMember>& members, Co
     weight_sum += member.weight;
   }
   for (const ClaimMember& member : members) {
-    const double share_error = std::abs(counts.copies[member.id] - ideal.copies_of(member));
+    const double share_error = std::abs(counts.replicas[member.id] - ideal.replicas_of(member));
     ASSERT_LT(share_error, 1) << "node " << member.id;
     tally.worst_share_error = std::max(tally.worst_share_error, share_error);
     const double first = member.weight * ring.partition_count() / weight_sum;
@@ -142,7 +142,7 @@ std::vector<ShareRange> ideal_shares(const Ring& ring, const std::vector<ClaimMe
   Ideal ideal(members, ring.partition_count(), ring.list_length());
   std::vector<ShareRange> shares;
   for (const ClaimMember& member : members) {
-    const double share = ideal.copies_of(member);
+    const double share = ideal.replicas_of(member);
     shares.push_back({static_cast<std::uint32_t>(std::floor(share + 1e-6)),
                       static_cast<std::uint32_t>(std::ceil(share - 1e-6))});
   }
@@ -259,8 +259,9 @@ TEST(BalancedClaimProperty, RandomClustersThatChange) {
       ASSERT_NO_FATAL_FAILURE(check_ring(&previous, cluster, ring, tally)) << "step " << step;
     }
   }
-  std::printf("clusters %lu (up to %zu nodes), rings %lu, of them changes %lu, copies moved %lu\n",
-              tally.clusters, tally.largest, tally.rings, tally.changes, tally.moved);
+  std::printf(
+      "clusters %lu (up to %zu nodes), rings %lu, of them changes %lu, replicas moved %lu\n",
+      tally.clusters, tally.largest, tally.rings, tally.changes, tally.moved);
   std::printf("share error %.3f, first place error %.3f (%lu of one or more)\n",
               tally.worst_share_error, tally.worst_first_error, tally.first_errors_of_one_or_more);
   // With rounding and very uneven weights, the number of preference lists that a node heads can

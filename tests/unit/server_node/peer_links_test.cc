@@ -378,9 +378,9 @@ TEST_F(SecretLinksTest, NothingIsSentToAPeerWithoutASecret) {
 }
 
 TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
-  class Stranger final : public TcpHandler {
+  class UnidentifiedPeer final : public TcpHandler {
    public:
-    explicit Stranger(std::function<void()> ended) : ended_(std::move(ended)) {}
+    explicit UnidentifiedPeer(std::function<void()> ended) : ended_(std::move(ended)) {}
     std::span<char> read_buffer() override { return buffer_; }
     void received(size_t) override {}
     void drained() override {}
@@ -391,7 +391,7 @@ TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
     char buffer_[64];
   };
   size_t ended = 0;
-  Stranger handler([&] {
+  UnidentifiedPeer handler([&] {
     ++ended;
     look();
   });

@@ -214,7 +214,7 @@ ACL SETUSER default +@all
 PING
 )";
 
-class AclTest : public OkTest {};
+class AclTest : public SessionTest {};
 
 TEST_F(AclTest, CommandRulesAreListedAsGiven) {
   const auto commands = [&](std::string_view rules) {
@@ -375,7 +375,7 @@ TEST_F(AclTest, AUserIsRefusedWhatIsOverItsLimits) {
             "-TRYAGAIN user 'bob' is over its limit of 3 requests a second at this node; nothing "
             "was done\r\n");
   EXPECT_EQ(say(session_, "GET k"), "$1\r\nv\r\n") << "others are not concerned";
-  OkService& service = worker_.service();
+  InMemoryService& service = worker_.service();
   service.set_now_ms(service.cluster_now_ms() + 400);
   EXPECT_EQ(say(bob, "GET k"), "$1\r\nv\r\n") << "one more after a third of a second";
   EXPECT_THAT(say(bob, "GET k"), StartsWith("-TRYAGAIN"));
@@ -393,7 +393,7 @@ TEST_F(AclTest, LongRepliesCountForTheLimitOfBytes) {
   EXPECT_GT(say(bob, "GET k").size(), 3000U);
   EXPECT_THAT(say(bob, "PING"),
               StartsWith("-TRYAGAIN user 'bob' is over its limit of 1000 bytes a second"));
-  OkService& service = worker_.service();
+  InMemoryService& service = worker_.service();
   service.set_now_ms(service.cluster_now_ms() + 1900);
   EXPECT_THAT(say(bob, "PING"), StartsWith("-TRYAGAIN"));
   service.set_now_ms(service.cluster_now_ms() + 300);

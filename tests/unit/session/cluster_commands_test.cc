@@ -14,7 +14,7 @@ using testing::StartsWith;
 
 constexpr std::string_view kNodeName = "0000000000000000000000006b696e6472656401";
 
-class ClusterCommandsTest : public OkTest {};
+class ClusterCommandsTest : public SessionTest {};
 
 TEST_F(ClusterCommandsTest, SlotsListsOneNodePerRange) {
   EXPECT_EQ(say(session_, "CLUSTER SLOTS"),

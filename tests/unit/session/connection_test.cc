@@ -11,7 +11,7 @@ using testing::HasSubstr;
 using testing::Not;
 using testing::StartsWith;
 
-class ConnectionTest : public OkTest {};
+class ConnectionTest : public SessionTest {};
 
 TEST_F(ConnectionTest, HelloReportsWhatClientsLookFor) {
   EXPECT_EQ(say(session_, "HELLO"),

@@ -150,9 +150,9 @@ TEST_F(SlowlogTest, TruncatesLongCommandsAndHidesSecrets) {
   EXPECT_EQ(slow()[0].args, (std::vector<std::string>{"AUTH", "(redacted)"}));
 }
 
-class OkDiagnosisTest : public OkTest {};
+class DiagnosisCommandsTest : public SessionTest {};
 
-TEST_F(OkDiagnosisTest, SlowlogShowsItsEntries) {
+TEST_F(DiagnosisCommandsTest, SlowlogShowsItsEntries) {
   worker_.settings().slow_log_us = 0;
   say(session_, "SET k v");
   const resp::Reply log = parsed(say(session_, "SLOWLOG GET 1"));
@@ -165,7 +165,7 @@ TEST_F(OkDiagnosisTest, SlowlogShowsItsEntries) {
   EXPECT_EQ(parsed(say(session_, "SLOWLOG GET")).elements.size(), 1U) << "the reset itself";
 }
 
-TEST_F(OkDiagnosisTest, HistogramCountsCalls) {
+TEST_F(DiagnosisCommandsTest, HistogramCountsCalls) {
   say(session_, "HELLO 3");
   say(session_, "SET k v");
   say(session_, "SET k v");
@@ -194,7 +194,7 @@ TEST(LatencyHistogram, CountsUpToBounds) {
   EXPECT_EQ(up_to_1024, 6U);
 }
 
-TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
+TEST_F(DiagnosisCommandsTest, HitsAndMissesAreCounted) {
   struct Case {
     const char* command;
     uint64_t hits;
@@ -226,11 +226,11 @@ TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
   }
 }
 
-TEST_F(OkDiagnosisTest, RewritingTheLogAnswersAsInRedis) {
+TEST_F(DiagnosisCommandsTest, RewritingTheLogAnswersAsInRedis) {
   EXPECT_EQ(say(session_, "BGREWRITEAOF"), "+Background append only file rewriting started\r\n");
 }
 
-class PauseTest : public OkTest {
+class PauseTest : public SessionTest {
  protected:
   session::Session& other_ = worker_.connect();
 };

@@ -5,7 +5,7 @@
 namespace kindred {
 namespace {
 
-class FunctionsTest : public OkTest {
+class FunctionsTest : public SessionTest {
  protected:
   std::string load(const std::string& code) {
     std::string reply =

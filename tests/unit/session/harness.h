@@ -10,7 +10,7 @@
 #include "protocol/resp/reply_parser.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
-#include "tests/unit/session/ok_service.h"
+#include "tests/unit/session/in_memory_service.h"
 
 namespace kindred {
 
@@ -111,10 +111,10 @@ inline resp::Reply parsed(std::string_view bytes) {
   return reply;
 }
 
-/// A fixture with one connection to `OkService`.
-class OkTest : public testing::Test {
+/// A fixture with one connection to `InMemoryService`.
+class SessionTest : public testing::Test {
  protected:
-  Worker<OkService> worker_;
+  Worker<InMemoryService> worker_;
   session::Session& session_ = worker_.connect();
 };
 

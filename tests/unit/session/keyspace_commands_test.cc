@@ -16,7 +16,7 @@ class KeyspaceCommandsTest : public testing::Test {
   session::Session& session_ = worker_.connect();
 };
 
-TEST_F(KeyspaceCommandsTest, SetAsksForARowAndAnswersOk) {
+TEST_F(KeyspaceCommandsTest, SetSubmitsTheKeyspaceAndAnswersOk) {
   receive(session_, line("KEYSPACE SET cart:* r 1 RESOLVER Union REGISTERS off TTL 60000"));
   ASSERT_EQ(requests().size(), 1U);
   EXPECT_EQ(requests()[0].second.kind, session::KeyspaceRequest::kSet);

@@ -72,7 +72,7 @@ class LikeRedisTest : public testing::Test {
 
   static inline std::unique_ptr<RedisProcess> redis_;
   int connection_ = -1;
-  Worker<OkService> worker_;
+  Worker<InMemoryService> worker_;
   session::Session& session_ = worker_.connect();
 };
 

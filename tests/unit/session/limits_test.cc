@@ -22,7 +22,7 @@ std::string repeated(std::string_view text, size_t count) {
   return all;
 }
 
-class LimitsTest : public OkTest {
+class LimitsTest : public SessionTest {
  protected:
   SessionHub& hub() { return worker_.hub(); }
   /// Runs event loop iterations until no session can make progress, and returns their number.
@@ -363,8 +363,8 @@ TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
   SharedCounters counters;
   SessionHub here(settings, counters, 1);
   SessionHub there(settings, counters, 2);
-  OkService service_here(here);
-  OkService service_there(there);
+  InMemoryService service_here(here);
+  InMemoryService service_there(there);
   here.attach(service_here);
   there.attach(service_there);
   Session& small = *here.open("127.0.0.1:1", "127.0.0.1:6379", 1);

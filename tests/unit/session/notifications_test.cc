@@ -81,7 +81,7 @@ TEST_F(LikeRedisNotificationsTest, EventsMatchRedis) {
   }
 }
 
-class NotificationsTest : public OkTest {
+class NotificationsTest : public SessionTest {
  protected:
   void notify(std::string_view letters) {
     worker_.settings().notify_events = *parse_event_classes(letters);

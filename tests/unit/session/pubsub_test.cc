@@ -92,7 +92,7 @@ TEST_F(LikeRedisPubsubTest, Resp3) {
   compare(kListeningInResp3);
 }
 
-class PubsubTest : public OkTest {
+class PubsubTest : public SessionTest {
  protected:
   session::Session& other_ = worker_.connect();
 };

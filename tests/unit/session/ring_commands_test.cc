@@ -14,7 +14,7 @@ namespace {
 
 using testing::ElementsAre;
 
-class RingCommandsTest : public OkTest {};
+class RingCommandsTest : public SessionTest {};
 
 TEST_F(RingCommandsTest, StatusIsOneMapWithTheMembersInIt) {
   const resp::Reply reply = parsed(say(session_, "RING STATUS"));

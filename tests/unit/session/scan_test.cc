@@ -10,7 +10,7 @@
 namespace kindred {
 namespace {
 
-class ScanTest : public OkTest {
+class ScanTest : public SessionTest {
  protected:
   void fill(int keys) {
     for (int i = 0; i < keys; ++i) {

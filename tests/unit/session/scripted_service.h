@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/session/hub.h"
-#include "tests/unit/session/ok_service.h"
+#include "tests/unit/session/in_memory_service.h"
 
 namespace kindred {
 
@@ -180,7 +180,7 @@ class ScriptedService final : public session::NodeService {
  private:
   session::SessionHub& client_;
   std::shared_ptr<const membership::ClusterConfig> renewed_;
-  OkService inner_;
+  InMemoryService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;
   std::vector<std::pair<ClientToken, membership::RingChange>> ring_requests_;

@@ -41,7 +41,7 @@ class TransactionTest : public testing::Test {
   session::Session& session_ = worker_.connect();
 };
 
-TEST_F(TransactionTest, AQueueThatFallsBackIsSentLikeAPipeline) {
+TEST_F(TransactionTest, ATransactionThatFallsBackIsSentLikeAPipeline) {
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("GET c") +
                         line("EXEC") + line("SET b 3"));
   roll_back();

@@ -272,11 +272,11 @@ GET {t}a
 
 class LikeRedisWatchTest : public LikeRedisTest {};
 
-TEST_F(LikeRedisWatchTest, QueuesOfOnePartition) {
+TEST_F(LikeRedisWatchTest, TransactionsOfOnePartition) {
   compare(kOfOnePartition);
 }
 
-TEST_F(LikeRedisWatchTest, QueuesOfSeveralPartitions) {
+TEST_F(LikeRedisWatchTest, TransactionsOfSeveralPartitions) {
   std::string untagged(kOfOnePartition);
   std::erase(untagged, '{');
   compare(untagged);
@@ -327,7 +327,7 @@ DBSIZE
   EXPECT_EQ(worker_.hub().stats().whole_store_not_isolated, 4U);
 }
 
-TEST_F(LikeRedisWatchTest, WatchedQueuesOfOnePartition) {
+TEST_F(LikeRedisWatchTest, WatchedTransactionsOfOnePartition) {
   const size_t exec = kOfOnePartition.find("EXEC");
   compare("WATCH {t}none\n" + std::string(kOfOnePartition.substr(0, exec + 4)) +
           "\nMGET {t}a {t}b {t}c {t}d {t}e {t}m {t}n {t}o {t}q {t}v {t}w {t}x {t}y {t}z");
@@ -379,7 +379,7 @@ class WatchTest : public testing::Test {
   size_t answered_ = 0;
 };
 
-TEST_F(WatchTest, TheQueueIsOneOperation) {
+TEST_F(WatchTest, TheTransactionIsOneOperation) {
   watch("WATCH k");
   receive(session_, line("MULTI") + line("INCR k") + line("GET k") + line("EXEC"));
   ASSERT_EQ(asked().size(), 2U);
@@ -436,14 +436,14 @@ TEST_F(WatchTest, WithoutWatchTooKeysOfOnePartitionAreOneOperation) {
   EXPECT_EQ(sent(session_), "+PONG\r\n");
 }
 
-TEST_F(WatchTest, AQueueThatCannotRunAtomicallyIsRefused) {
+TEST_F(WatchTest, ATransactionThatCannotRunAtomicallyIsRefused) {
   receive(session_, line("MULTI") + line("SET a 1") + line("SCRIPT FLUSH") +
                         line("EVAL return 1 b") + line("EXEC"));
   EXPECT_NE(sent(session_).find("-EXECABORT"), std::string::npos);
   EXPECT_TRUE(asked().empty());
 }
 
-TEST_F(WatchTest, AQueueThatTheLeaderRefusesDoesNotRunKeyByKey) {
+TEST_F(WatchTest, ATransactionThatTheLeaderRefusesDoesNotRunKeyByKey) {
   Outcome refused;
   session::ProcedureResult result;
   result.refuse("ERR too large");

@@ -71,7 +71,7 @@ TEST_P(SwimCluster, AHangOfFortySecondsIsOneDownAndOneUp) {
   EXPECT_TRUE(all_have_the_same_gossip());
 }
 
-TEST_P(SwimCluster, ADeathIsSeenAtOnceIfLinksBreakAndSoonIfTheyDont) {
+TEST_P(SwimCluster, ACrashIsSeenAtOnceIfLinksBreakAndSoonOtherwise) {
   world_.kill(0, true);
   EXPECT_EQ(world_.run_until([&] { return world_.seen_by(0) == 0; }, 10'000), 0u);
   world_.run_ms(10'000);
@@ -125,7 +125,7 @@ TEST_P(SwimCluster, ConvergesAfterANetworkPartition) {
   }
 }
 
-TEST_P(SwimCluster, ALieIsRefutedAndBelievedByNobody) {
+TEST_P(SwimCluster, AFalseRumourIsRefutedAndAcceptedByNobody) {
   membership::SwimMessage lie;
   lie.incarnation = world_.machine(0).incarnation();
   lie.rumours.push_back(

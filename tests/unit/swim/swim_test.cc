@@ -164,7 +164,7 @@ TEST_F(SingleNodeSwimTest, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
   EXPECT_THAT(effects_.changes, SizeIs(2));
 }
 
-TEST_F(SingleNodeSwimTest, ABrokenLinkIsDownAtOnceAndOldAnswersDontMendIt) {
+TEST_F(SingleNodeSwimTest, ABrokenLinkIsDownAtOnceDespiteOldAnswers) {
   all_up();
   effects_.sends.clear();
   run_ms(kPeriodMs, {});
@@ -339,7 +339,7 @@ TEST_F(SingleNodeSwimTest, EveryPingToASuspectCarriesTheSuspicion) {
   EXPECT_EQ(asked, 2u);
 }
 
-TEST_F(SingleNodeSwimTest, ASuspicionThatNobodyRefutesIsADeath) {
+TEST_F(SingleNodeSwimTest, ASuspectThatDoesNotRefuteIsDeclaredDead) {
   swim_.set_members(std::vector<NodeId>{1, 2, 3, 9});
   all_up();
   hear(1, {{9, 1, SwimState::kAlive, 0}});
@@ -566,7 +566,7 @@ TEST_F(SwimStateExchangeTest, NeverTakesAMemberDown) {
   EXPECT_THAT(to_nine->message.rumours, Contains(Rumour{9, 1, SwimState::kDead, 0}));
 }
 
-TEST_F(SwimStateExchangeTest, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
+TEST_F(SwimStateExchangeTest, ClearedGossipChangesNoStatusAndIsLearnedAgain) {
   all_up();
   run_ms(5'000, {1, 2});
   ASSERT_EQ(gossip_state(3), SwimState::kDead);

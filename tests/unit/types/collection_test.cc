@@ -29,9 +29,9 @@ ReadQuery query_for(OpFlags flags, std::string_view bytes) {
 
 /// The same key as a state and as a collection, written by the same commands. The collection
 /// receives each write as a delta, like a replica.
-class Twins {
+class StateAndCollection {
  public:
-  explicit Twins(State state)
+  explicit StateAndCollection(State state)
       : state_(std::move(state)), collection_(state_, {.leaf_bytes = 200, .children = 4}) {}
 
   void write(const Words& words) {
@@ -95,17 +95,17 @@ class CollectionTypeTest : public ::testing::TestWithParam<uint8_t> {};
 TEST_P(CollectionTypeTest, CollectionMatchesTheFullState) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     // As in Redis, a scan of up to 512 named elements may return them all.
-    Twins twins(
+    StateAndCollection both(
         with_elements(GetParam(), types::data_type(GetParam()).traits().has_fields ? 900 : 400));
     RandomRequests requests(GetParam(), seed);
     for (int i = 0; i < 400 && !HasFailure(); ++i) {
-      twins.write(requests.write());
-      twins.read(requests.read());
+      both.write(requests.write());
+      both.read(requests.read());
       if (i % 20 == 0) {
-        twins.compare();
+        both.compare();
       }
     }
-    twins.compare();
+    both.compare();
   }
 }
 
@@ -141,10 +141,10 @@ TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
     versions.emplace_back(element_of(version).value);
   });
   EXPECT_EQ(versions.size(), 2U);
-  Twins twins(merged);
-  twins.write({"HSET", "k", "e1", "one", "new", "one"});
-  twins.compare();
-  EXPECT_TRUE(twins.collection().has_no_hidden_versions());
+  StateAndCollection both(merged);
+  both.write({"HSET", "k", "e1", "one", "new", "one"});
+  both.compare();
+  EXPECT_TRUE(both.collection().has_no_hidden_versions());
 }
 
 TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {

@@ -16,16 +16,16 @@ namespace {
 using plugins::EngineCall;
 
 /// Tests a store whose engine may block.
-class ThreadedStoreTest : public testing::Test {
+class BlockingEngineTest : public testing::Test {
  protected:
-  ThreadedStoreTest() {
+  BlockingEngineTest() {
     auto slow = std::make_unique<SlowEngine>();
     slow_ = slow.get();
     engine_ = std::make_unique<plugins::FaultEngine>(std::move(slow), plan_);
     store_ = std::make_unique<storage::StateStore>(*engine_, [this] { wakes_.wake(); });
     store_->set_partitions(kTestPartitions);
   }
-  ~ThreadedStoreTest() override {
+  ~BlockingEngineTest() override {
     plan_->clear();
     store_->stop();
   }
@@ -60,7 +60,7 @@ class ThreadedStoreTest : public testing::Test {
   std::unique_ptr<storage::StateStore> store_;
 };
 
-TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
+TEST_F(BlockingEngineTest, LoadsSeePendingWrites) {
   State state;
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
   EXPECT_EQ(store("k", "one", Durability::kSynced, 1), StoreStatus::kPending);
@@ -76,7 +76,7 @@ TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
   EXPECT_EQ(client_.loads, (std::vector<RecordingClient::Loaded>{{9, LoadStatus::kLoaded, "two"}}));
 }
 
-TEST_F(ThreadedStoreTest, ALongQueueIsCountedAndSlowsDownUnloggedWrites) {
+TEST_F(BlockingEngineTest, ALongQueueIsCountedAndSlowsDownUnloggedWrites) {
   static std::atomic<size_t> queued{0};
   store_->queue().share(queued, 1 << 20);
   const std::string value(100'000, 'v');
@@ -97,7 +97,7 @@ TEST_F(ThreadedStoreTest, ALongQueueIsCountedAndSlowsDownUnloggedWrites) {
   EXPECT_EQ(store("k", "v", Durability::kMemory, 22), StoreStatus::kDone);
 }
 
-TEST_F(ThreadedStoreTest, LoadsOfAKeyStayOrdered) {
+TEST_F(BlockingEngineTest, LoadsOfAKeyStayOrdered) {
   State state;
   store_->load(key("k"), 1);
   slow_->tried = plugins::TryGet::kNotFound;
@@ -107,7 +107,7 @@ TEST_F(ThreadedStoreTest, LoadsOfAKeyStayOrdered) {
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
 }
 
-TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatWasInFlightWhenItBegan) {
+TEST_F(BlockingEngineTest, ALoadSeesAWriteThatWasInFlightWhenItBegan) {
   std::promise<void> applying;
   std::promise<void> read;
   std::promise<void> stored;
@@ -124,7 +124,7 @@ TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatWasInFlightWhenItBegan) {
   EXPECT_EQ(client_.loads.back().value, "new");
 }
 
-TEST_F(ThreadedStoreTest, AKeyIsKnownToBeAbsentUntilItIsWritten) {
+TEST_F(BlockingEngineTest, AKeyIsKnownToBeAbsentUntilItIsWritten) {
   State state;
   slow_->tried = plugins::TryGet::kNotFound;
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kLoaded);
@@ -138,7 +138,7 @@ TEST_F(ThreadedStoreTest, AKeyIsKnownToBeAbsentUntilItIsWritten) {
   EXPECT_EQ(store_->try_load(key("k"), &state), LoadStatus::kPending);
 }
 
-TEST_F(ThreadedStoreTest, ABatchUsesTheStrongestRequestedDurability) {
+TEST_F(BlockingEngineTest, ABatchUsesTheStrongestRequestedDurability) {
   EXPECT_EQ(store("a", "1", Durability::kMemory, 1), StoreStatus::kDone);
   EXPECT_EQ(store("b", "2", Durability::kLogged, 2), StoreStatus::kPending);
   EXPECT_EQ(store("c", "3", Durability::kSynced, 3), StoreStatus::kPending);
@@ -151,7 +151,7 @@ TEST_F(ThreadedStoreTest, ABatchUsesTheStrongestRequestedDurability) {
   EXPECT_EQ(applied[1], (std::pair<size_t, plugins::Durability>(1, plugins::Durability::kAsync)));
 }
 
-TEST_F(ThreadedStoreTest, WritesThatWaitForASyncShareTheNext) {
+TEST_F(BlockingEngineTest, WritesThatWaitForASyncShareTheNext) {
   std::promise<void> reached;
   std::promise<void> go;
   hold(EngineCall::kApply, reached, go.get_future().share());
@@ -171,7 +171,7 @@ TEST_F(ThreadedStoreTest, WritesThatWaitForASyncShareTheNext) {
   EXPECT_EQ(applied[1].first, 5U);
 }
 
-TEST_F(ThreadedStoreTest, NobodyWaitsForALargeRecord) {
+TEST_F(BlockingEngineTest, NobodyWaitsForALargeRecord) {
   const std::string large(size_t{2} << 20, 'l');
   std::promise<void> reached;
   std::promise<void> go;
@@ -192,7 +192,7 @@ TEST_F(ThreadedStoreTest, NobodyWaitsForALargeRecord) {
   EXPECT_EQ(client_.loads[0].value, "after it");
 }
 
-TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
+TEST_F(BlockingEngineTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
   plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", std::string(size_t{2} << 20, 'l'), Durability::kSynced, 1),
             StoreStatus::kPending);
@@ -204,7 +204,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
-TEST_F(ThreadedStoreTest, LoadsWaitForALargeRecordToBeEncodedUnlessItIsAHint) {
+TEST_F(BlockingEngineTest, LoadsWaitForALargeRecordToBeEncodedUnlessItIsAHint) {
   const State state = state_of(std::string(kLargeValueBytes, 'l'), 1);
   EXPECT_EQ(store_->store_unencoded(key("k"), state, Durability::kSynced, 1),
             StoreStatus::kPending);
@@ -222,7 +222,7 @@ TEST_F(ThreadedStoreTest, LoadsWaitForALargeRecordToBeEncodedUnlessItIsAHint) {
   EXPECT_TRUE(client_.was_load_owned);
 }
 
-TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
+TEST_F(BlockingEngineTest, AStopWritesALargeStateThatWaitsBehindAnother) {
   const std::string large(kLargeValueBytes, 'l');
   for (const Stamp stamp : {1, 2}) {
     EXPECT_EQ(store_->store_unencoded(key("k"), state_of(large, stamp), Durability::kSynced, stamp),
@@ -237,7 +237,7 @@ TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
   EXPECT_TRUE(record == record_of(key("k"), large, 2));
 }
 
-TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsDetected) {
+TEST_F(BlockingEngineTest, ALargeRecordThatIsDamagedIsDetected) {
   std::string record = record_of(key("k"), std::string(kLargeValueBytes, 'l'), 1);
   record.back() = 'x';
   std::string stored_key;
@@ -248,7 +248,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsDetected) {
   EXPECT_EQ(client_.loads[0].status, LoadStatus::kCorrupt);
 }
 
-TEST_F(ThreadedStoreTest, ARefusedWriteIsReportedAndNotSeen) {
+TEST_F(BlockingEngineTest, ARefusedWriteIsReportedAndNotSeen) {
   plan_->fail_next(EngineCall::kApply, 1, {plugins::Status(plugins::StatusCode::kIoError)});
   EXPECT_EQ(store("k", "lost", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
@@ -259,7 +259,7 @@ TEST_F(ThreadedStoreTest, ARefusedWriteIsReportedAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
-TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatOvertookIt) {
+TEST_F(BlockingEngineTest, ALoadSeesAWriteThatOvertookIt) {
   EXPECT_EQ(store("k", "old", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
   std::promise<void> reached;
@@ -277,7 +277,7 @@ TEST_F(ThreadedStoreTest, ALoadSeesAWriteThatOvertookIt) {
                                                                  {3, LoadStatus::kLoaded, "new"}}));
 }
 
-TEST_F(ThreadedStoreTest, ALoadSeesWritesFromThePreviousCallback) {
+TEST_F(BlockingEngineTest, ALoadSeesWritesFromThePreviousCallback) {
   const auto write_at_first = [this](StoreToken token) {
     if (token == 2) {
       EXPECT_EQ(store("k", "of the first", Durability::kSynced, 4), StoreStatus::kPending);
@@ -291,7 +291,7 @@ TEST_F(ThreadedStoreTest, ALoadSeesWritesFromThePreviousCallback) {
   EXPECT_EQ(client_.loads[1].value, "of the first");
 }
 
-TEST_F(ThreadedStoreTest, APromisedWriteThatIsRefusedIsReported) {
+TEST_F(BlockingEngineTest, APromisedWriteThatIsRefusedIsReported) {
   EXPECT_EQ(store("k", "kept", Durability::kMemory, 1), StoreStatus::kDone);
   EXPECT_EQ(store("other", "synced", Durability::kSynced, 2), StoreStatus::kPending);
   deliver_stores(1);
@@ -304,7 +304,7 @@ TEST_F(ThreadedStoreTest, APromisedWriteThatIsRefusedIsReported) {
                                                 {"other", false, "refused", "synced"}}));
 }
 
-TEST_F(ThreadedStoreTest, FailureOfASupersededWriteDoesNotAffectLoads) {
+TEST_F(BlockingEngineTest, FailureOfASupersededWriteDoesNotAffectLoads) {
   std::promise<void> reached;
   std::promise<void> go;
   hold(EngineCall::kApply, reached, go.get_future().share());
@@ -323,7 +323,7 @@ TEST_F(ThreadedStoreTest, FailureOfASupersededWriteDoesNotAffectLoads) {
   EXPECT_EQ(client_.loads[0].value, "second");
 }
 
-TEST_F(ThreadedStoreTest, ALoadIgnoresAFailedWriteThatOvertookIt) {
+TEST_F(BlockingEngineTest, ALoadIgnoresAFailedWriteThatOvertookIt) {
   std::promise<void> reached;
   std::promise<void> go;
   hold(EngineCall::kGet, reached, go.get_future().share());
@@ -338,7 +338,7 @@ TEST_F(ThreadedStoreTest, ALoadIgnoresAFailedWriteThatOvertookIt) {
   EXPECT_EQ(client_.loads[0], (RecordingClient::Loaded{2, LoadStatus::kLoaded, "(none)"}));
 }
 
-TEST_F(ThreadedStoreTest, AnEmptyRecordErases) {
+TEST_F(BlockingEngineTest, AnEmptyRecordErases) {
   EXPECT_EQ(store("k", "v", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
   EXPECT_EQ(store_->store(key("k"), "", Durability::kSynced, 2), StoreStatus::kPending);
@@ -349,7 +349,7 @@ TEST_F(ThreadedStoreTest, AnEmptyRecordErases) {
   EXPECT_TRUE(slow_->get(stored_key, &record).not_found());
 }
 
-TEST_F(ThreadedStoreTest, AHintInFlightIsNotTheReplica) {
+TEST_F(BlockingEngineTest, AHintInFlightIsNotTheReplica) {
   KeyRef hint = key("k");
   hint.hint_for = 9;
   EXPECT_EQ(store("k", "copy", Durability::kSynced, 1), StoreStatus::kPending);
@@ -369,14 +369,14 @@ TEST_F(ThreadedStoreTest, AHintInFlightIsNotTheReplica) {
   EXPECT_EQ(client_.loads[1].value, "copy");
 }
 
-TEST_F(ThreadedStoreTest, AFailedLoadIsNoMissingKey) {
+TEST_F(BlockingEngineTest, AFailedLoadIsNoMissingKey) {
   plan_->fail_next(EngineCall::kGet, 1, {plugins::Status(plugins::StatusCode::kIoError)});
   store_->load(key("k"), 1);
   deliver_loads(1);
   EXPECT_EQ(client_.loads[0].status, LoadStatus::kFailed);
 }
 
-TEST_F(ThreadedStoreTest, ARangeSeesTheWritesBeforeIt) {
+TEST_F(BlockingEngineTest, ARangeSeesTheWritesBeforeIt) {
   for (int i = 0; i < 5; ++i) {
     EXPECT_EQ(store("{t}" + std::to_string(i), "v", Durability::kMemory, 1), StoreStatus::kDone);
   }
@@ -393,7 +393,7 @@ TEST_F(ThreadedStoreTest, ARangeSeesTheWritesBeforeIt) {
   EXPECT_EQ(client_.ranges[0].keys.size(), 5U);
 }
 
-TEST_F(ThreadedStoreTest, ASparseLayerIsReadToItsEnd) {
+TEST_F(BlockingEngineTest, ASparseLayerIsReadToItsEnd) {
   const std::vector<std::string> layers = {"few:*"};
   const KeyPartitions partitions(kTestPartitions, layers);
   store_->set_partitions(partitions);
@@ -412,7 +412,7 @@ TEST_F(ThreadedStoreTest, ASparseLayerIsReadToItsEnd) {
   EXPECT_EQ(client_.ranges[0].keys, std::vector<std::string>{"few:{t}"});
 }
 
-TEST_F(ThreadedStoreTest, QuarantineTakesTheRecordAway) {
+TEST_F(BlockingEngineTest, QuarantineTakesTheRecordAway) {
   const KeyRef damaged = key("k");
   EXPECT_EQ(store_->store(damaged, "nonsense", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
@@ -430,7 +430,7 @@ TEST_F(ThreadedStoreTest, QuarantineTakesTheRecordAway) {
   EXPECT_EQ(client_.loads[1], (RecordingClient::Loaded{4, LoadStatus::kLoaded, "(none)"}));
 }
 
-TEST_F(ThreadedStoreTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
+TEST_F(BlockingEngineTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
   plan_->fail_next(EngineCall::kApply, 3, {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", "v", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
@@ -443,7 +443,7 @@ TEST_F(ThreadedStoreTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
 
 // Held writes resume even if a recovered engine would be distrusted, because the engine has
 // received no writes yet.
-TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
+TEST_F(BlockingEngineTest, HeldWritesWaitForTheBootRecord) {
   std::atomic<int> tries = 0;
   std::atomic<bool> is_writable = false;
   storage::HeldWrites held([&] {
@@ -469,7 +469,7 @@ TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
   EXPECT_EQ(tries, needed) << "noted once";
 }
 
-TEST_F(ThreadedStoreTest, EngineCheckFailuresAreReportedAsCorruption) {
+TEST_F(BlockingEngineTest, EngineCheckFailuresAreReportedAsCorruption) {
   plan_->fail_next(EngineCall::kGet, 1, {plugins::Status(plugins::StatusCode::kCorruption)});
   store_->load(key("k"), 1);
   deliver_loads(1);
@@ -485,7 +485,7 @@ TEST_F(ThreadedStoreTest, EngineCheckFailuresAreReportedAsCorruption) {
   EXPECT_EQ(client_.damages, 1);
 }
 
-TEST_F(ThreadedStoreTest, StopWaitsUntilTheEngineHasEverything) {
+TEST_F(BlockingEngineTest, StopWaitsUntilTheEngineHasEverything) {
   for (int i = 0; i < 100; ++i) {
     static_cast<void>(store("k" + std::to_string(i), "v", Durability::kMemory, 1));
   }

@@ -11,7 +11,7 @@
 namespace kindred {
 namespace {
 
-class MovesTest : public testing::Test {
+class MultiKeyCommandsTest : public testing::Test {
  protected:
   void ask(std::string_view text) { receive(session_, line(text)); }
   std::vector<ScriptedService::Asked>& asked() { return worker_.service().asked(); }
@@ -34,7 +34,7 @@ class MovesTest : public testing::Test {
   session::Session& session_ = worker_.connect();
 };
 
-TEST_F(MovesTest, SloppyMsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
+TEST_F(MultiKeyCommandsTest, SloppyMsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
   worker_.settings().sloppy_quorum = SloppyQuorum::kYes;
   ask("MSET a 1 b 2 a 3");
   answer_failed(0, OutcomeCode::kNoReplicas);
@@ -47,7 +47,7 @@ TEST_F(MovesTest, SloppyMsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
   EXPECT_EQ(asked()[2].value, "3");
 }
 
-TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
+TEST_F(MultiKeyCommandsTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
   for (const std::string_view command : {"MSET a 1 b 2",
                                          "DEL a b",
                                          "UNLINK a b",
@@ -80,7 +80,7 @@ TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
   }
 }
 
-TEST_F(MovesTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
+TEST_F(MultiKeyCommandsTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
   const auto wake = [this] {
     session_.notify_waiter(
         [](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
@@ -100,15 +100,15 @@ TEST_F(MovesTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
   EXPECT_EQ(sent(session_), "$1\r\nx\r\n");
 }
 
-class OkMovesTest : public OkTest {};
+class InMemoryMultiKeyTest : public SessionTest {};
 
-TEST_F(OkMovesTest, MsetnxSetsAllKeysOrNone) {
+TEST_F(InMemoryMultiKeyTest, MsetnxSetsAllKeysOrNone) {
   EXPECT_EQ(say(session_, "MSETNX a 1 b 2 a 3"), ":1\r\n");
   EXPECT_EQ(say(session_, "MSETNX c 4 b 5"), ":0\r\n");
   EXPECT_EQ(say(session_, "MGET a b c"), "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$-1\r\n");
 }
 
-TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
+TEST_F(InMemoryMultiKeyTest, DumpAndRestoreRoundTrip) {
   say(session_, "SET a some-value");
   const resp::Reply dump = parsed(say(session_, "DUMP a"));
   EXPECT_EQ(talk(session_, request({"RESTORE", "b", "0", dump.text})), "+OK\r\n");
@@ -130,7 +130,7 @@ std::string own_payload(uint8_t type, std::string_view contents) {
   return payload;
 }
 
-TEST_F(OkMovesTest, RestoreTakesPayloadsInKindredsOwnFormat) {
+TEST_F(InMemoryMultiKeyTest, RestoreTakesPayloadsInKindredsOwnFormat) {
   EXPECT_EQ(talk(session_, request({"RESTORE", "a", "0", own_payload(kTypeString, "value")})),
             "+OK\r\n");
   EXPECT_EQ(say(session_, "GET a"), "$5\r\nvalue\r\n");
@@ -142,7 +142,7 @@ TEST_F(OkMovesTest, RestoreTakesPayloadsInKindredsOwnFormat) {
   EXPECT_EQ(say(session_, "HGETALL h"), "*2\r\n$4\r\nname\r\n$3\r\nAnn\r\n");
 }
 
-TEST_F(OkMovesTest, RestoreTakesNoAlteredPayload) {
+TEST_F(InMemoryMultiKeyTest, RestoreTakesNoAlteredPayload) {
   say(session_, "SET a some-value");
   const std::string whole = parsed(say(session_, "DUMP a")).text;
   for (size_t i = 0; i < whole.size(); ++i) {
@@ -155,7 +155,7 @@ TEST_F(OkMovesTest, RestoreTakesNoAlteredPayload) {
   }
 }
 
-TEST_F(OkMovesTest, LcsRefusesWhatWouldHoldUpTheNode) {
+TEST_F(InMemoryMultiKeyTest, LcsRefusesWhatWouldHoldUpTheNode) {
   say(session_, "SETRANGE a 9999 x");
   say(session_, "SETRANGE b 9999 x");
   EXPECT_EQ(say(session_, "LCS a b LEN"),

@@ -15,7 +15,7 @@ using testing::HasSubstr;
 using testing::MatchesRegex;
 using testing::StartsWith;
 
-class DynamoTest : public OkTest {
+class VersionedCommandsTest : public SessionTest {
  protected:
   std::string put(const std::string& key, const std::string& context, const std::string& value) {
     return parsed(talk(session_, request({"DPUT", key, context, value}))).text;
@@ -23,12 +23,12 @@ class DynamoTest : public OkTest {
   Reply get(const std::string& key) { return parsed(talk(session_, request({"DGET", key}))); }
 };
 
-TEST_F(DynamoTest, AKeyNeverWrittenHasAnEmptyContextAndNoValue) {
+TEST_F(VersionedCommandsTest, AKeyNeverWrittenHasAnEmptyContextAndNoValue) {
   EXPECT_EQ(say(session_, "DGET k"), "*2\r\n$0\r\n\r\n*0\r\n");
   EXPECT_EQ(say(session_, "DGET k WITHMETA"), "*3\r\n$0\r\n\r\n*0\r\n$6\r\nstrict\r\n");
 }
 
-TEST_F(DynamoTest, BlindWritesStayAsSiblingsUntilAContextCoversThem) {
+TEST_F(VersionedCommandsTest, BlindWritesStayAsSiblingsUntilAContextCoversThem) {
   put("k", "", "a");
   put("k", "", "b");
   const Reply both = get("k");
@@ -39,7 +39,7 @@ TEST_F(DynamoTest, BlindWritesStayAsSiblingsUntilAContextCoversThem) {
   EXPECT_EQ(merged.elements[1].elements[0].text, "merged");
 }
 
-TEST_F(DynamoTest, TheContextOfAPutCoversThatPutAlone) {
+TEST_F(VersionedCommandsTest, TheContextOfAPutCoversThatPutAlone) {
   const std::string first = put("k", "", "a");
   put("k", "", "b");
   put("k", first, "c");
@@ -49,7 +49,7 @@ TEST_F(DynamoTest, TheContextOfAPutCoversThatPutAlone) {
   EXPECT_EQ(reply.elements[1].elements[1].text, "c");
 }
 
-TEST_F(DynamoTest, ADeleteLeavesItsContext) {
+TEST_F(VersionedCommandsTest, ADeleteLeavesItsContext) {
   put("k", "", "a");
   const std::string context = get("k").elements[0].text;
   EXPECT_EQ(talk(session_, request({"DDEL", "k", ""})), "$0\r\n\r\n");
@@ -61,7 +61,7 @@ TEST_F(DynamoTest, ADeleteLeavesItsContext) {
   EXPECT_TRUE(after.elements[1].elements.empty());
 }
 
-TEST_F(DynamoTest, MetaReportsDotTimeAndExpiry) {
+TEST_F(VersionedCommandsTest, MetaReportsDotTimeAndExpiry) {
   talk(session_, request({"DPUT", "k", "", "v", "PX", "5000"}));
   const Reply reply = parsed(say(session_, "DGET k WITHMETA"));
   const Reply& sibling = reply.elements[1].elements[0];
@@ -72,7 +72,7 @@ TEST_F(DynamoTest, MetaReportsDotTimeAndExpiry) {
   EXPECT_EQ(sibling.elements[3].integer, 5000);
 }
 
-TEST_F(DynamoTest, ExpiredSiblingsAreHiddenButCovered) {
+TEST_F(VersionedCommandsTest, ExpiredSiblingsAreHiddenButCovered) {
   talk(session_, request({"DPUT", "k", "", "v", "PX", "5000"}));
   put("k", "", "stays");
   worker_.service().set_now_ms(1'700'000'005'000);
@@ -82,20 +82,20 @@ TEST_F(DynamoTest, ExpiredSiblingsAreHiddenButCovered) {
   EXPECT_EQ(say(session_, "GET k"), "$5\r\nstays\r\n");
 }
 
-TEST_F(DynamoTest, PlainGetShowsTheLatestSibling) {
+TEST_F(VersionedCommandsTest, PlainGetShowsTheLatestSibling) {
   put("k", "", "first");
   put("k", "", "second");
   EXPECT_EQ(say(session_, "GET k"), "$6\r\nsecond\r\n");
   EXPECT_EQ(say(session_, "STRLEN k"), ":6\r\n");
 }
 
-TEST_F(DynamoTest, ManyKeysAnswerAsOneByOne) {
+TEST_F(VersionedCommandsTest, ManyKeysAnswerAsOneByOne) {
   put("a", "", "1");
   EXPECT_EQ(say(session_, "DMGET a b"),
             "*2\r\n" + say(session_, "DGET a") + say(session_, "DGET b"));
 }
 
-TEST_F(DynamoTest, ForeignAndAlteredContextsAreRefused) {
+TEST_F(VersionedCommandsTest, ForeignAndAlteredContextsAreRefused) {
   const std::string context = put("k", "", "a");
   EXPECT_THAT(talk(session_, request({"DPUT", "other", context, "v"})), StartsWith("-BADCONTEXT "));
   std::string altered = context;
@@ -108,7 +108,7 @@ TEST_F(DynamoTest, ForeignAndAlteredContextsAreRefused) {
   EXPECT_EQ(get("k").elements[1].elements.size(), 1U);
 }
 
-TEST_F(DynamoTest, ContextsAreExplained) {
+TEST_F(VersionedCommandsTest, ContextsAreExplained) {
   const std::string context = put("k", "", "a");
   const Reply reply = parsed(talk(session_, request({"DCONTEXT", context})));
   ASSERT_NE(reply.find("key_hash"), nullptr);
@@ -124,7 +124,7 @@ TEST_F(DynamoTest, ContextsAreExplained) {
   EXPECT_EQ(read.find("entries")->elements.at(0).find("covers")->text, "up to");
 }
 
-TEST_F(DynamoTest, ReplicasAreExplained) {
+TEST_F(VersionedCommandsTest, ReplicasAreExplained) {
   put("k", "", "a");
   const Reply reply = parsed(say(session_, "DEXPLAIN k"));
   EXPECT_EQ(reply.find("key")->text, "k");
@@ -140,7 +140,7 @@ TEST_F(DynamoTest, ReplicasAreExplained) {
   EXPECT_THAT(say(session_, "DEXPLAIN k"), StartsWith("%7\r\n"));
 }
 
-TEST_F(DynamoTest, OptionsAreCheckedBeforeAnythingIsDone) {
+TEST_F(VersionedCommandsTest, OptionsAreCheckedBeforeAnythingIsDone) {
   EXPECT_EQ(say(session_, "DGET k R"), "-ERR syntax error\r\n");
   EXPECT_EQ(say(session_, "DGET k W 1"), "-ERR syntax error\r\n");
   EXPECT_EQ(say(session_, "DGET k R x"), "-ERR value is not an integer or out of range\r\n");
@@ -156,7 +156,7 @@ TEST_F(DynamoTest, OptionsAreCheckedBeforeAnythingIsDone) {
   EXPECT_EQ(say(session_, "DGET k"), "*2\r\n$0\r\n\r\n*0\r\n");
 }
 
-TEST(DynamoOptionsTest, QuorumsReachTheNode) {
+TEST(VersionedOptionsTest, QuorumsReachTheNode) {
   Worker<ScriptedService> worker;
   session::Session& session = worker.connect();
   receive(session,

@@ -18,9 +18,9 @@ using namespace storage;
 namespace {
 
 /// Tests a store whose engine never blocks.
-class InlineStoreTest : public testing::Test {
+class NonBlockingEngineTest : public testing::Test {
  protected:
-  InlineStoreTest() {
+  NonBlockingEngineTest() {
     plugins::OpenedEngine opened = plugins::memory::open_memory_engine({});
     engine_ = std::make_unique<plugins::FaultEngine>(std::move(opened.engine), plan_);
     store_ = std::make_unique<StateStore>(*engine_, [this] { wakes_.wake(); });
@@ -43,7 +43,7 @@ class InlineStoreTest : public testing::Test {
   std::unique_ptr<StateStore> store_;
 };
 
-TEST_F(InlineStoreTest, LoadsWhatWasStored) {
+TEST_F(NonBlockingEngineTest, LoadsWhatWasStored) {
   EXPECT_EQ(load("k"), "(none)");
   EXPECT_EQ(store("k", "one", 1), StoreStatus::kDone);
   EXPECT_EQ(load("k"), "one");
@@ -51,7 +51,7 @@ TEST_F(InlineStoreTest, LoadsWhatWasStored) {
   EXPECT_EQ(load("k"), "two");
 }
 
-TEST_F(InlineStoreTest, ReportsARefusedWrite) {
+TEST_F(NonBlockingEngineTest, ReportsARefusedWrite) {
   plan_->fail_next(plugins::EngineCall::kApply, 1,
                    {plugins::Status(plugins::StatusCode::kNoSpace)});
   EXPECT_EQ(store("k", "one", 1), StoreStatus::kFailed);
@@ -59,7 +59,7 @@ TEST_F(InlineStoreTest, ReportsARefusedWrite) {
   EXPECT_EQ(load("k"), "(none)");
 }
 
-TEST_F(InlineStoreTest, OnlyTheKeyOfALargeWriteWaitsForIt) {
+TEST_F(NonBlockingEngineTest, OnlyTheKeyOfALargeWriteWaitsForIt) {
   const KeyRef key = record::make_key("k", kTestPartitions);
   const State large = state_of(std::string(kLargeValueBytes, 'l'), 1);
   const auto thread = std::this_thread::get_id();
@@ -77,7 +77,7 @@ TEST_F(InlineStoreTest, OnlyTheKeyOfALargeWriteWaitsForIt) {
   EXPECT_EQ(store("k", "at once", 3), StoreStatus::kDone);
 }
 
-TEST_F(InlineStoreTest, ALoadSeesWritesFromThePreviousCallback) {
+TEST_F(NonBlockingEngineTest, ALoadSeesWritesFromThePreviousCallback) {
   const KeyRef key = record::make_key("k", kTestPartitions);
   const State large = state_of(std::string(kLargeValueBytes, 'l'), 1);
   EXPECT_EQ(store_->store_unencoded(key, large, Durability::kMemory, 1), StoreStatus::kPending);
@@ -91,7 +91,7 @@ TEST_F(InlineStoreTest, ALoadSeesWritesFromThePreviousCallback) {
 }
 
 // A node whose storage is reported as failing would also refuse the deletions that free space.
-TEST_F(InlineStoreTest, ARefusedLargeWriteIsNotAFailureOfTheEngine) {
+TEST_F(NonBlockingEngineTest, ARefusedLargeWriteIsNotAFailureOfTheEngine) {
   ASSERT_EQ(store("k", "old", 1), StoreStatus::kDone);
   plan_->fail_next(plugins::EngineCall::kApply, 1,
                    {plugins::Status(plugins::StatusCode::kNoSpace)});
@@ -106,7 +106,7 @@ TEST_F(InlineStoreTest, ARefusedLargeWriteIsNotAFailureOfTheEngine) {
   EXPECT_EQ(load("k"), "old");
 }
 
-TEST_F(InlineStoreTest, QuarantinesACorruptRecord) {
+TEST_F(NonBlockingEngineTest, QuarantinesACorruptRecord) {
   const KeyRef key = record::make_key("k", kTestPartitions);
   std::string record = record_of(key, "one", 1);
   record.back() ^= 1;
@@ -122,7 +122,7 @@ TEST_F(InlineStoreTest, QuarantinesACorruptRecord) {
   EXPECT_EQ(aside, record);
 }
 
-TEST_F(InlineStoreTest, ReadsAPartitionPageByPage) {
+TEST_F(NonBlockingEngineTest, ReadsAPartitionPageByPage) {
   for (int i = 0; i < 20; ++i) {
     ASSERT_EQ(store("{t}" + std::to_string(i), "v" + std::to_string(i), 1), StoreStatus::kDone);
   }
@@ -159,7 +159,7 @@ TEST_F(InlineStoreTest, ReadsAPartitionPageByPage) {
   EXPECT_FALSE(store_->deliver(client));
 }
 
-TEST_F(InlineStoreTest, ASparseLayerIsReadInSeveralIterations) {
+TEST_F(NonBlockingEngineTest, ASparseLayerIsReadInSeveralIterations) {
   const std::vector<std::string> layers = {"few:*"};
   const KeyPartitions partitions(kTestPartitions, layers);
   store_->set_partitions(partitions);
@@ -192,7 +192,7 @@ TEST_F(InlineStoreTest, ASparseLayerIsReadInSeveralIterations) {
   EXPECT_EQ(page.keys.size(), few.size());
 }
 
-TEST_F(InlineStoreTest, LeavesValuesOutIfAsked) {
+TEST_F(NonBlockingEngineTest, LeavesValuesOutIfAsked) {
   ASSERT_EQ(store("k", "long value", 1), StoreStatus::kDone);
   const KeyRef key = record::make_key("k", kTestPartitions);
   FetchRange range;
@@ -209,7 +209,7 @@ TEST_F(InlineStoreTest, LeavesValuesOutIfAsked) {
   EXPECT_EQ(client.ranges[0].values, std::vector<std::string>{""});
 }
 
-TEST_F(InlineStoreTest, AHintAndTheReplicaAreTwoKeys) {
+TEST_F(NonBlockingEngineTest, AHintAndTheReplicaAreTwoKeys) {
   KeyRef hint = record::make_key("k", kTestPartitions);
   hint.hint_for = 9;
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
@@ -253,7 +253,7 @@ TEST_F(InlineStoreTest, AHintAndTheReplicaAreTwoKeys) {
   EXPECT_EQ(load("k"), "copy");
 }
 
-TEST_F(InlineStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNotEmpty) {
+TEST_F(NonBlockingEngineTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNotEmpty) {
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
   const uint32_t moved_away = record::make_key("k", kTestPartitions).partition;
   const uint32_t assigned = moved_away ^ 1;
@@ -268,7 +268,7 @@ TEST_F(InlineStoreTest, InventoryOverItsLimitSkipsPartitionsThatAreAssignedOrNot
   EXPECT_EQ(skipped, (std::set{moved_away, assigned}));
 }
 
-TEST_F(InlineStoreTest, InventoryFindsTheLogOfASavedReplica) {
+TEST_F(NonBlockingEngineTest, InventoryFindsTheLogOfASavedReplica) {
   const KeyRef log = KeyRef::log_record(3, kTestPartitions, (uint64_t{1} << 32) | 2);
   ASSERT_EQ(store_->store(log, record_of(log, "entry", 1), Durability::kMemory, 1),
             StoreStatus::kDone);
@@ -280,7 +280,7 @@ TEST_F(InlineStoreTest, InventoryFindsTheLogOfASavedReplica) {
   EXPECT_EQ(found, std::vector<uint64_t>{log.hash});
 }
 
-TEST_F(InlineStoreTest, InventoryFindsSoundAndDamagedRecords) {
+TEST_F(NonBlockingEngineTest, InventoryFindsSoundAndDamagedRecords) {
   ASSERT_EQ(store("good", "v", 1), StoreStatus::kDone);
   const KeyRef bad = record::make_key("bad", kTestPartitions);
   ASSERT_EQ(store_->store(bad, "nonsense", Durability::kMemory, 1), StoreStatus::kDone);

@@ -15,7 +15,7 @@ namespace {
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-class FlowTest : public testing::Test {
+class PipeliningTest : public testing::Test {
  protected:
   ScriptedService& service() { return worker_.service(); }
   size_t asked() { return service().asked().size(); }
@@ -35,7 +35,7 @@ TEST(TokenTest, PartsRoundTripAndTheTopByteIsFree) {
   EXPECT_EQ(back.part, parts.part);
 }
 
-TEST_F(FlowTest, RepliesLeaveInTheOrderOfCommands) {
+TEST_F(PipeliningTest, RepliesLeaveInTheOrderOfCommands) {
   receive(session_, line("GET a") + line("SET b 2") + line("GET c") + line("PING"));
   ASSERT_EQ(asked(), 3U);
   EXPECT_EQ(service().asked()[1].value, "2");
@@ -47,7 +47,7 @@ TEST_F(FlowTest, RepliesLeaveInTheOrderOfCommands) {
   EXPECT_EQ(session_.replies().in_flight(), 0U);
 }
 
-TEST_F(FlowTest, LargeRepliesStayOrderedUnderPartialWrites) {
+TEST_F(PipeliningTest, LargeRepliesStayOrderedUnderPartialWrites) {
   const std::string values[] = {std::string(100'000, 'a'), std::string(kLargeValueBytes, 'b'), "c",
                                 std::string(kLargeValueBytes + 1, 'd')};
   receive(session_, line("MGET a b c d") + line("PING"));
@@ -72,7 +72,7 @@ TEST_F(FlowTest, LargeRepliesStayOrderedUnderPartialWrites) {
   EXPECT_LT(session_.memory_bytes(), kLargeValueBytes);
 }
 
-TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
+TEST_F(PipeliningTest, OperationsOfAllSessionsTogetherAreBounded) {
   worker_.settings().operations_max = 2;
   Session& other = worker_.connect();
   Session& third = worker_.connect();
@@ -97,7 +97,7 @@ TEST_F(FlowTest, OperationsOfAllSessionsTogetherAreBounded) {
   EXPECT_TRUE(session_.wants_read() && other.wants_read() && third.wants_read());
 }
 
-TEST_F(FlowTest, LocalCommandsDoNotQueueBehindThoseThatCrossTheWan) {
+TEST_F(PipeliningTest, LocalCommandsDoNotQueueBehindThoseThatCrossTheWan) {
   worker_.settings().operations_max = 2;
   worker_.settings().quorum_scope = QuorumScope::kLocal;
   service().add_remote_member();
@@ -115,7 +115,7 @@ TEST_F(FlowTest, LocalCommandsDoNotQueueBehindThoseThatCrossTheWan) {
   EXPECT_EQ(service().asked()[5].key, "c");
 }
 
-TEST_F(FlowTest, CapacityGoesToTheLongestWaiter) {
+TEST_F(PipeliningTest, CapacityGoesToTheLongestWaiter) {
   worker_.settings().operations_max = 1;
   Session& waiting = worker_.connect();
   receive(session_, line("GET first"));
@@ -130,7 +130,7 @@ TEST_F(FlowTest, CapacityGoesToTheLongestWaiter) {
   ASSERT_EQ(asked(), 3U);
 }
 
-TEST_F(FlowTest, AClosedWaiterBlocksNoOtherSession) {
+TEST_F(PipeliningTest, AClosedWaiterBlocksNoOtherSession) {
   worker_.settings().operations_max = 1;
   Session& other = worker_.connect();
   Session& third = worker_.connect();
@@ -144,7 +144,7 @@ TEST_F(FlowTest, AClosedWaiterBlocksNoOtherSession) {
   EXPECT_EQ(service().asked()[1].key, "c");
 }
 
-TEST_F(FlowTest, LargeCommandsWaitForTheBytesInFlight) {
+TEST_F(PipeliningTest, LargeCommandsWaitForTheBytesInFlight) {
   worker_.settings().running_bytes_max = 10'000;
   const std::string set = line("SET k " + std::string(5000, 'v'));
   Session& first = worker_.connect();
@@ -169,7 +169,7 @@ TEST_F(FlowTest, LargeCommandsWaitForTheBytesInFlight) {
   EXPECT_EQ(asked(), 5U);
 }
 
-TEST_F(FlowTest, AWaiterWhoseNeedChangesIsContinued) {
+TEST_F(PipeliningTest, AWaiterWhoseNeedChangesIsContinued) {
   worker_.settings().operations_max = 1;
   receive(session_, line("SET a 1") + line("SET b 2"));
   worker_.hub().pause(100, /*only_writes=*/true);
@@ -186,7 +186,7 @@ TEST_F(FlowTest, AWaiterWhoseNeedChangesIsContinued) {
   EXPECT_EQ(service().asked()[2].key, "b");
 }
 
-TEST_F(FlowTest, ACommandThatWaitsCountsOnceForTheRateLimit) {
+TEST_F(PipeliningTest, ACommandThatWaitsCountsOnceForTheRateLimit) {
   worker_.set_user("default", "ratelimit:2");
   worker_.settings().operations_max = 1;
   receive(session_, line("SET a 1") + line("SET b 2"));
@@ -199,7 +199,7 @@ TEST_F(FlowTest, ACommandThatWaitsCountsOnceForTheRateLimit) {
   EXPECT_THAT(say(session_, "SET c 3"), HasSubstr("over its limit of 2 requests"));
 }
 
-TEST_F(FlowTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
+TEST_F(PipeliningTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
   Session& later = worker_.connect();
   receive(later, line("BLPOP a 0.5"));
   receive(session_, line("BLPOP b 0.1"));
@@ -214,7 +214,7 @@ TEST_F(FlowTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
   EXPECT_TRUE(later.is_waiting());
 }
 
-TEST_F(FlowTest, AnyOrderOfAnswersGivesTheSameReplies) {
+TEST_F(PipeliningTest, AnyOrderOfAnswersGivesTheSameReplies) {
   std::vector<size_t> order = {0, 1, 2, 3, 4};
   size_t base = 0;
   do {
@@ -228,13 +228,13 @@ TEST_F(FlowTest, AnyOrderOfAnswersGivesTheSameReplies) {
   } while (std::next_permutation(order.begin(), order.end()));
 }
 
-TEST_F(FlowTest, AllKindsOfCommandsOnAKeyAreSubmittedWithoutWaiting) {
+TEST_F(PipeliningTest, AllKindsOfCommandsOnAKeyAreSubmittedWithoutWaiting) {
   receive(session_, line("INCR n") + line("GET n") + line("SET n 1") + line("INCR n"));
   EXPECT_EQ(asked(), 4U);
   EXPECT_TRUE(session_.wants_read());
 }
 
-TEST_F(FlowTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
+TEST_F(PipeliningTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
   receive(session_, line("SET b 1") + line("EXISTS a b c"));
   service().answer(0);
   resume();
@@ -245,7 +245,7 @@ TEST_F(FlowTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
 }
 
-TEST_F(FlowTest, GlobalCommandsWaitForEarlierOnes) {
+TEST_F(PipeliningTest, GlobalCommandsWaitForEarlierOnes) {
   receive(session_, line("SET a 1") + line("DBSIZE") + line("GET a"));
   EXPECT_EQ(asked(), 1U);
   EXPECT_THAT(service().other_tokens(), IsEmpty());
@@ -259,7 +259,7 @@ TEST_F(FlowTest, GlobalCommandsWaitForEarlierOnes) {
   EXPECT_EQ(sent(session_), "+OK\r\n:7\r\n$-1\r\n");
 }
 
-TEST_F(FlowTest, GlobalWritesBlockLaterCommands) {
+TEST_F(PipeliningTest, GlobalWritesBlockLaterCommands) {
   receive(session_, line("FLUSHALL") + line("SET a 1"));
   EXPECT_EQ(asked(), 0U) << "the flush would take what is written beside it";
   worker_.hub().status_done(service().other_tokens().at(0), "");
@@ -269,7 +269,7 @@ TEST_F(FlowTest, GlobalWritesBlockLaterCommands) {
   EXPECT_EQ(sent(session_), "+OK\r\n+OK\r\n");
 }
 
-TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
+TEST_F(PipeliningTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
   const size_t keys = kPartsMax * 2 + 10;
   std::vector<std::string> args = {"MGET"};
   for (size_t i = 0; i < keys; ++i) {
@@ -296,7 +296,7 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
   EXPECT_EQ(reply.elements[keys - 1].text, std::to_string(keys - 1));
 }
 
-TEST_F(FlowTest, ALargeValueReducesTheReadsInFlightForTheRestOfTheCommand) {
+TEST_F(PipeliningTest, ALargeValueReducesTheReadsInFlightForTheRestOfTheCommand) {
   std::vector<std::string> args = {"MGET"};
   for (int i = 0; i < 200; ++i) {
     args.push_back("key:" + std::to_string(i));
@@ -311,7 +311,7 @@ TEST_F(FlowTest, ALargeValueReducesTheReadsInFlightForTheRestOfTheCommand) {
   EXPECT_EQ(asked() - answered, 5U) << "16 MB hold five values as large as the first";
 }
 
-TEST_F(FlowTest, RequestsInFlightAreBounded) {
+TEST_F(PipeliningTest, RequestsInFlightAreBounded) {
   worker_.settings().in_flight_max = 8;
   std::string pipeline;
   for (int i = 0; i < 20; ++i) {
@@ -329,7 +329,7 @@ TEST_F(FlowTest, RequestsInFlightAreBounded) {
   EXPECT_EQ(sent(session_).size(), 20 * std::string_view("$1\r\nv\r\n").size());
 }
 
-TEST_F(FlowTest, UnreadOutputPausesExecution) {
+TEST_F(PipeliningTest, UnreadOutputPausesExecution) {
   worker_.settings().output_backlog_bytes = 1000;
   const std::string value(600, 'x');
   receive(session_, line("GET a"));
@@ -370,7 +370,7 @@ std::string pipeline_of(size_t count, const std::string& request) {
   return pipeline;
 }
 
-TEST_F(FlowTest, LargeRepliesReduceConcurrency) {
+TEST_F(PipeliningTest, LargeRepliesReduceConcurrency) {
   std::string pipeline = pipeline_of(100, "GET ");
   feed(session_, &pipeline);
   EXPECT_EQ(asked(), worker_.settings().long_replies_first);
@@ -394,7 +394,7 @@ TEST_F(FlowTest, LargeRepliesReduceConcurrency) {
   EXPECT_TRUE(session_.wants_read());
 }
 
-TEST_F(FlowTest, SmallRepliesRaiseConcurrency) {
+TEST_F(PipeliningTest, SmallRepliesRaiseConcurrency) {
   std::string pipeline = pipeline_of(300, "GET ");
   feed(session_, &pipeline);
   for (size_t answered = 0; answered < 150; ++answered) {
@@ -409,7 +409,7 @@ TEST_F(FlowTest, SmallRepliesRaiseConcurrency) {
   EXPECT_EQ(asked(), 450U + worker_.settings().long_replies_max) << "of writes they are short";
 }
 
-TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
+TEST_F(PipeliningTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   worker_.settings().output_limit = {0, 100, 2};
   uint64_t now_ms = 1'000'000;
   service().set_now_ms(now_ms);
@@ -427,7 +427,7 @@ TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   EXPECT_EQ(worker_.hub().next_timer_ms(), kNever);
 }
 
-TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
+TEST_F(PipeliningTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   worker_.settings().output_limit = {0, 100, 2};
   service().set_now_ms(1'000'000);
   receive(session_, line("GET a"));
@@ -442,7 +442,7 @@ TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   EXPECT_FALSE(session_.lifecycle().killed());
 }
 
-TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
+TEST_F(PipeliningTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
   worker_.settings().output_limit.hard_bytes = 100;
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
@@ -453,7 +453,7 @@ TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
               HasSubstr("client-output-buffer-limit"));
 }
 
-TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
+TEST_F(PipeliningTest, AnswersToAClosedSessionAreDropped) {
   receive(session_, line("GET a") + line("GET b") + line("EXISTS c d"));
   const SessionId old_id = session_.id();
   worker_.hub().close(old_id);
@@ -471,7 +471,7 @@ TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
   EXPECT_EQ(worker_.hub().sessions().find(old_id), nullptr);
 }
 
-TEST_F(FlowTest, AClosedSessionKeepsNoSubscription) {
+TEST_F(PipeliningTest, AClosedSessionKeepsNoSubscription) {
   receive(session_, line("GET a"));  // The request keeps the session in the table.
   session_.subscriber().subscribe(SubscriptionKind::kChannel, "before");
   session_.subscriber().start_monitoring();
@@ -481,13 +481,13 @@ TEST_F(FlowTest, AClosedSessionKeepsNoSubscription) {
   EXPECT_FALSE(worker_.hub().pubsub().is_monitored());
 }
 
-TEST_F(FlowTest, AMessageReachesAChannelBeforeAPattern) {
+TEST_F(PipeliningTest, AMessageReachesAChannelBeforeAPattern) {
   talk(session_, line("PSUBSCRIBE n*") + line("SUBSCRIBE news"));
   EXPECT_EQ(worker_.hub().pubsub().publish({false, "news", "hello"}), 2U);
   EXPECT_THAT(sent(session_), testing::StartsWith("*3\r\n$7\r\nmessage"));
 }
 
-TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
+TEST_F(PipeliningTest, ChangedSessionsAreReportedOnce) {
   std::vector<SessionId> changed;
   worker_.hub().sessions().take_changed(&changed);
   receive(session_, line("PING") + line("GET a"));
@@ -500,14 +500,14 @@ TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
   EXPECT_THAT(changed, testing::ElementsAre(session_.id()));
 }
 
-TEST_F(FlowTest, KeysOfAPipelineAreFetchedAhead) {
+TEST_F(PipeliningTest, KeysOfAPipelineArePrefetched) {
   receive(session_, line("GET a"));
   EXPECT_EQ(service().prefetches(), 0U);
   receive(session_, line("GET a") + line("SET b 1") + line("PING") + line("MGET c d"));
   EXPECT_EQ(service().prefetches(), 3U);
 }
 
-TEST_F(FlowTest, PreparsedCommandsRunOnceAndKeepErrors) {
+TEST_F(PipeliningTest, PreparsedCommandsRunOnceAndKeepErrors) {
   const std::string bytes = line("GET a") + "*1\r\nxyz\r\n";
   session_.process();
   session_.commit(bytes.copy(session_.writable(bytes.size()).data(), bytes.size()));
@@ -522,7 +522,7 @@ TEST_F(FlowTest, PreparsedCommandsRunOnceAndKeepErrors) {
   EXPECT_THAT(sent(session_), testing::StartsWith("$1\r\nv\r\n-ERR Protocol error"));
 }
 
-TEST_F(FlowTest, ProtocolErrorsComeAfterTheRepliesBeforeThem) {
+TEST_F(PipeliningTest, ProtocolErrorsComeAfterTheRepliesBeforeThem) {
   receive(session_, line("GET a") + "*1\r\nxyz\r\n");
   EXPECT_EQ(session_.output(), "");
   EXPECT_FALSE(session_.wants_close());
@@ -533,15 +533,15 @@ TEST_F(FlowTest, ProtocolErrorsComeAfterTheRepliesBeforeThem) {
   EXPECT_TRUE(session_.wants_close());
 }
 
-TEST_F(FlowTest, ACrossProtocolRequestIsClosedWithoutAReply) {
+TEST_F(PipeliningTest, ACrossProtocolRequestIsClosedWithoutAReply) {
   receive(session_, "POST / HTTP/1.1\r\n");
   EXPECT_EQ(session_.output(), "");
   EXPECT_TRUE(session_.wants_close());
   EXPECT_NE(session_.lifecycle().close_reason(), "");
 }
 
-TEST_F(FlowTest, RepliesIgnoreInputFragmentation) {
-  Worker<OkService> worker;
+TEST_F(PipeliningTest, RepliesIgnoreInputFragmentation) {
+  Worker<InMemoryService> worker;
   const std::string pipeline = line("SET k value") + line("GET k") + line("INCR n") +
                                line("MGET k n none") + "PING\r\n" + line("DEL k n");
   const std::string whole = talk(worker.connect(), pipeline);
@@ -553,7 +553,7 @@ TEST_F(FlowTest, RepliesIgnoreInputFragmentation) {
   }
 }
 
-TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
+TEST_F(PipeliningTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   EXPECT_EQ(talk(session_, line("WAIT 1 100")), ":0\r\n") << "nothing written yet";
   receive(session_, line("SET k v") + line("WAIT 2 100"));
   service().answer(0);
@@ -569,7 +569,7 @@ TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
 }
 
-TEST_F(FlowTest, WaitOfOneMillisecondDoesNotRepeatAnImmediateAnswer) {
+TEST_F(PipeliningTest, WaitOfOneMillisecondDoesNotRepeatAnImmediateAnswer) {
   receive(session_, line("SET k v") + line("WAIT 2 1"));
   service().answer(0);
   resume();
@@ -578,7 +578,7 @@ TEST_F(FlowTest, WaitOfOneMillisecondDoesNotRepeatAnImmediateAnswer) {
   EXPECT_EQ(sent(session_), "+OK\r\n:0\r\n");
 }
 
-TEST_F(FlowTest, WaitWithoutLimitAsksInRounds) {
+TEST_F(PipeliningTest, WaitWithoutLimitAsksInRounds) {
   receive(session_, line("SET k v") + line("WAIT 2 0"));
   service().answer(0);
   resume();

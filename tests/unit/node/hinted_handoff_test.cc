@@ -4,9 +4,9 @@ namespace kindred::node_test {
 namespace {
 
 /// Node 1 is a fallback that holds hints of owners 2, 3 and 4; all are up but node 2.
-class HandoffTest : public ::testing::Test {
+class HintedHandoffTest : public ::testing::Test {
  protected:
-  HandoffTest() { node_.shard().set_alive(2, false, node_.now); }
+  HintedHandoffTest() { node_.shard().set_alive(2, false, node_.now); }
 
   static core::ShardConfig config() {
     core::ShardConfig config = Node::default_config();
@@ -62,14 +62,14 @@ class HandoffTest : public ::testing::Test {
   uint64_t dots_ = 0;
 };
 
-TEST_F(HandoffTest, NothingHappensWhileTheTargetIsDown) {
+TEST_F(HintedHandoffTest, NothingHappensWhileTheTargetIsDown) {
   keep("k", state("v"));
   node_.pass_ms(200);
   EXPECT_TRUE(node_.ports.range_reads.empty());
   EXPECT_FALSE(node_.shard().needs_tick());
 }
 
-TEST_F(HandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
+TEST_F(HintedHandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   EXPECT_TRUE(node_.shard().needs_tick());
@@ -78,7 +78,7 @@ TEST_F(HandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
   const auto sent = delivered();
   ASSERT_EQ(sent.size(), 1U);
   EXPECT_EQ(sent[0].to, 2U);
-  EXPECT_EQ(sent[0].as<Replicate>()->key.hint_for, 0U) << "it is stored as the copy";
+  EXPECT_EQ(sent[0].as<Replicate>()->key.hint_for, 0U) << "it is stored in the replica";
   EXPECT_FALSE(kept("k").never_written()) << "not stored yet";
   node_.ack(sent[0]);
   EXPECT_TRUE(kept("k").never_written());
@@ -88,7 +88,7 @@ TEST_F(HandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
   EXPECT_FALSE(node_.shard().needs_tick());
 }
 
-TEST_F(HandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
+TEST_F(HintedHandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
   keep("k", state("v"));
   node_.leave();
   EXPECT_FALSE(node_.shard().is_ready_to_leave()) << "it holds a hint";
@@ -115,7 +115,7 @@ TEST_F(HandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, RestartingNodeHandsOffHints) {
+TEST_F(HintedHandoffTest, RestartingNodeHandsOffHints) {
   keep("k", state("v"));
   node_.pass_ms(20);
   EXPECT_TRUE(node_.ports.range_reads.empty()) << "its target is down";
@@ -131,7 +131,7 @@ TEST_F(HandoffTest, RestartingNodeHandsOffHints) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, HintUpdatedDuringDeliveryIsResent) {
+TEST_F(HintedHandoffTest, HintUpdatedDuringDeliveryIsResent) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -148,7 +148,7 @@ TEST_F(HandoffTest, HintUpdatedDuringDeliveryIsResent) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, ARefusalIsRetriedLater) {
+TEST_F(HintedHandoffTest, ARefusalIsRetriedLater) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -164,7 +164,7 @@ TEST_F(HandoffTest, ARefusalIsRetriedLater) {
   EXPECT_EQ(pending(), 0U);
 }
 
-TEST_F(HandoffTest, ATargetThatGoesDownOrUnresponsiveGetsItLater) {
+TEST_F(HintedHandoffTest, ATargetThatGoesDownOrUnresponsiveGetsItLater) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -184,7 +184,7 @@ TEST_F(HandoffTest, ATargetThatGoesDownOrUnresponsiveGetsItLater) {
 }
 
 // If a slow transfer restarted on every timeout, a large hint would never be delivered.
-TEST_F(HandoffTest, HintInTransferIsNotResent) {
+TEST_F(HintedHandoffTest, HintInTransferIsNotResent) {
   keep("k", state("v"));
   node_.shard().set_alive(2, true, node_.now);
   node_.pass_ms(10);
@@ -199,7 +199,7 @@ TEST_F(HandoffTest, HintInTransferIsNotResent) {
   EXPECT_EQ(pending(), 0U);
 }
 
-TEST_F(HandoffTest, PagesFollowEachOtherOverKeysAndPartitions) {
+TEST_F(HintedHandoffTest, PagesFollowEachOtherOverKeysAndPartitions) {
   keep("a", state("1"));
   keep("b", state("2"));
   node_.shard().set_alive(2, true, node_.now);
@@ -215,7 +215,7 @@ TEST_F(HandoffTest, PagesFollowEachOtherOverKeysAndPartitions) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
+TEST_F(HintedHandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
   keep("k", state("v"), /*target=*/7);
   node_.pass_ms(50);
   EXPECT_TRUE(node_.ports.range_reads.empty()) << "one of them is down";
@@ -232,7 +232,7 @@ TEST_F(HandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
   EXPECT_EQ(counts().delivered, 1U);
 }
 
-TEST_F(HandoffTest, AnOldHintGoesOnceAQuorumOfTheOthersHoldsIt) {
+TEST_F(HintedHandoffTest, AnOldHintGoesOnceAQuorumOfTheOthersHoldsIt) {
   keep("old", state("v", 90'000));
   keep("young", state("w"));
   node_.pass_ms(10);
@@ -250,7 +250,7 @@ TEST_F(HandoffTest, AnOldHintGoesOnceAQuorumOfTheOthersHoldsIt) {
   expect_conserved();
 }
 
-TEST_F(HandoffTest, AnOldHintStaysWhenNoQuorumHoldsIt) {
+TEST_F(HintedHandoffTest, AnOldHintStaysWhenNoQuorumHoldsIt) {
   keep("old", state("v", 90'000));
   node_.shard().set_alive(3, false, node_.now);
   node_.pass_ms(10);
@@ -259,7 +259,7 @@ TEST_F(HandoffTest, AnOldHintStaysWhenNoQuorumHoldsIt) {
   EXPECT_EQ(pending(), 1U);
 }
 
-TEST_F(HandoffTest, AFullStoreRefusesAndDropsNothing) {
+TEST_F(HintedHandoffTest, AFullStoreRefusesAndDropsNothing) {
   core::ShardConfig small = config();
   small.hint_bytes_max = 200;
   node_.shard().set_config(small);
@@ -277,7 +277,7 @@ TEST_F(HandoffTest, AFullStoreRefusesAndDropsNothing) {
   EXPECT_EQ(node_.shard().metrics().hints_refused, 1U);
 }
 
-TEST_F(HandoffTest, CountsHintsFoundAtStartup) {
+TEST_F(HintedHandoffTest, CountsHintsFoundAtStartup) {
   EXPECT_TRUE(node_.shard().count_existing(hint("k"), state("v"), node_.now));
   EXPECT_EQ(counts().stored, 1U);
   const auto waiting = node_.shard().hints().pending();
@@ -289,7 +289,7 @@ TEST_F(HandoffTest, CountsHintsFoundAtStartup) {
   EXPECT_GT(waiting[0].oldest_ms + 2000, node_.now.cluster_ms);
 }
 
-TEST_F(HandoffTest, AStoreThatFailsLateLeavesTheCountsRight) {
+TEST_F(HintedHandoffTest, AStoreThatFailsLateLeavesTheCountsRight) {
   const State before = state("v");
   keep("k", before);
   const State after = merge(before, state("w"));
@@ -303,7 +303,7 @@ TEST_F(HandoffTest, AStoreThatFailsLateLeavesTheCountsRight) {
   EXPECT_EQ(pending(), 0U);
 }
 
-TEST_F(HandoffTest, TheBudgetHoldsPagesBack) {
+TEST_F(HintedHandoffTest, TheBudgetHoldsPagesBack) {
   core::ShardConfig slow = config();
   slow.hint_bytes_per_s = 5120;  // ten hints a second
   node_.shard().set_config(slow);

@@ -1,4 +1,4 @@
-#include "tests/unit/session/ok_service.h"
+#include "tests/unit/session/in_memory_service.h"
 
 #include <algorithm>
 #include <set>
@@ -41,9 +41,9 @@ std::shared_ptr<membership::ClusterConfig> make_cluster() {
 
 /// Private copies of the keys that a script or transaction uses. Its writes become visible only in
 /// commit().
-class OkService::Snapshot final : public ProcedureKeys {
+class InMemoryService::Snapshot final : public ProcedureKeys {
  public:
-  explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}
+  explicit Snapshot(InMemoryService& service) : service_(service), now_ms_(service.now_ms_) {}
 
   /// Makes open() refuse the other groups, as a leader does for a procedure that is not ordered.
   void confine_to(std::span<const KeyRef> declared) {
@@ -87,14 +87,14 @@ class OkService::Snapshot final : public ProcedureKeys {
     return service_.hub_.gateway().layout().log_group(key.partition);
   }
 
-  OkService& service_;
+  InMemoryService& service_;
   std::set<uint16_t> groups_;
   bool has_refused_ = false;
   uint64_t now_ms_;
   std::unordered_map<std::string, Record> records_;
 };
 
-struct OkService::Queued {
+struct InMemoryService::Queued {
   ClientToken token = 0;
   std::string name;
   Operation operation;
@@ -102,10 +102,10 @@ struct OkService::Queued {
   std::unique_ptr<Procedure> procedure;
 };
 
-OkService::OkService(session::SessionHub& hub) : hub_(hub), cluster_(make_cluster()) {}
-OkService::~OkService() = default;
+InMemoryService::InMemoryService(session::SessionHub& hub) : hub_(hub), cluster_(make_cluster()) {}
+InMemoryService::~InMemoryService() = default;
 
-void OkService::submit(ClientToken token, const Operation& operation) {
+void InMemoryService::submit(ClientToken token, const Operation& operation) {
   if (queue_.empty() && operation.modification != Modification::kProcedure) {
     return hub_.operation_done(token, execute(operation));
   }
@@ -120,7 +120,7 @@ void OkService::submit(ClientToken token, const Operation& operation) {
   }
 }
 
-void OkService::run_queue() {
+void InMemoryService::run_queue() {
   for (bool has_more = !queue_.empty(); has_more;) {
     Queued& next = *queue_.front();
     if (next.operation.modification == Modification::kProcedure && !next.keys) {
@@ -163,7 +163,7 @@ void OkService::run_queue() {
   }
 }
 
-types::StagingContext OkService::context() {
+types::StagingContext InMemoryService::context() {
   types::StagingContext context;
   context.time = now_ms_;
   context.resolve = &resolve_;
@@ -173,7 +173,7 @@ types::StagingContext OkService::context() {
   return context;
 }
 
-Outcome OkService::execute(const Operation& operation) {
+Outcome InMemoryService::execute(const Operation& operation) {
   Snapshot keys(*this);
   Outcome outcome;
   if (operation.kind == OpKind::kRead || is_write(operation.kind)) {
@@ -191,11 +191,11 @@ Outcome OkService::execute(const Operation& operation) {
   return outcome;
 }
 
-void OkService::announce(notifications::PollQuery query) {
+void InMemoryService::announce(notifications::PollQuery query) {
   hub_.answer(query);
 }
 
-void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
+void InMemoryService::submit_scan(ClientToken token, const ScanRequest& request) {
   struct Position {
     uint64_t cursor;
     const std::string* key;
@@ -226,7 +226,7 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
   hub_.scan_done(token, std::move(page));
 }
 
-void OkService::count_keys(ClientToken token, DatabaseId database) {
+void InMemoryService::count_keys(ClientToken token, DatabaseId database) {
   const auto living = std::count_if(records_.begin(), records_.end(), [&](const auto& entry) {
     return database_of(entry.first) == database &&
            entry.second.key.full_state().has_live_sibling(now_ms_);
@@ -234,7 +234,7 @@ void OkService::count_keys(ClientToken token, DatabaseId database) {
   hub_.number_done(token, static_cast<uint64_t>(living));
 }
 
-void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
+void InMemoryService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
   std::vector<std::string> keys;
   for (const auto& [key, record] : records_) {
     if (record.slot == slot && keys.size() < limit &&
@@ -245,14 +245,14 @@ void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
   hub_.keys_done(token, std::move(keys));
 }
 
-void OkService::flush(ClientToken token, DatabaseSet databases) {
+void InMemoryService::flush(ClientToken token, DatabaseSet databases) {
   std::erase_if(records_, [databases](const auto& entry) {
     return has_database(databases, database_of(entry.first));
   });
   hub_.status_done(token, {});
 }
 
-void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
+void InMemoryService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
   auto next = std::make_shared<membership::ClusterConfig>(*cluster_);
   membership::swap_databases(one, other, next.get());
   cluster_ = std::move(next);
@@ -260,15 +260,15 @@ void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
   hub_.status_done(token, {});
 }
 
-void OkService::poll(ClientToken token, notifications::PollQuery query) {
+void InMemoryService::poll(ClientToken token, notifications::PollQuery query) {
   hub_.keys_done(token, notifications::pack_tally(hub_.answer(query)));
 }
 
-void OkService::publish_changes(notifications::Changes changes) {
+void InMemoryService::publish_changes(notifications::Changes changes) {
   hub_.deliver_changes(changes, /*with_keys=*/false);
 }
 
-void OkService::info(ClientToken token, std::vector<std::string> sections) {
+void InMemoryService::info(ClientToken token, std::vector<std::string> sections) {
   std::string text;
   for (const std::string& section : sections) {
     text += "# " + section + "\r\nredis_version:7.0.15\r\nloading:" + (ready_ ? "0" : "1") + "\r\n";
@@ -276,7 +276,7 @@ void OkService::info(ClientToken token, std::vector<std::string> sections) {
   hub_.text_done(token, std::move(text));
 }
 
-void OkService::change_users(ClientToken token, access::UserChange change) {
+void InMemoryService::change_users(ClientToken token, access::UserChange change) {
   auto users = std::make_shared<access::Users>(hub_.users());
   const bool has_file = change.kind == access::UserChange::Kind::kLoad ||
                         change.kind == access::UserChange::Kind::kSave;
@@ -290,8 +290,8 @@ void OkService::change_users(ClientToken token, access::UserChange change) {
   hub_.number_done(token, *count);
 }
 
-void OkService::config_set(ClientToken token,
-                           std::vector<std::pair<std::string, std::string>> settings) {
+void InMemoryService::config_set(ClientToken token,
+                                 std::vector<std::pair<std::string, std::string>> settings) {
   for (const auto& setting : settings) {
     const auto found = std::find_if(directives_.begin(), directives_.end(), [&](const auto& known) {
       return known.first == setting.first;
@@ -306,7 +306,7 @@ void OkService::config_set(ClientToken token,
   hub_.status_done(token, {});
 }
 
-std::vector<std::pair<std::string, std::string>> OkService::config_get(
+std::vector<std::pair<std::string, std::string>> InMemoryService::config_get(
     const std::vector<std::string>& patterns) {
   std::vector<std::pair<std::string, std::string>> found;
   for (const auto& directive : directives_) {
@@ -321,19 +321,19 @@ std::vector<std::pair<std::string, std::string>> OkService::config_get(
   return found;
 }
 
-void OkService::visit_hubs(ClientToken token, HubVisit visit) {
+void InMemoryService::visit_hubs(ClientToken token, HubVisit visit) {
   hub_.keys_done(token, {visit(hub_)});
 }
 
-NodeId OkService::self() {
+NodeId InMemoryService::self() {
   return kSelf;
 }
 
-std::vector<session::MemberStatus> OkService::member_statuses() {
+std::vector<session::MemberStatus> InMemoryService::member_statuses() {
   return {{.id = kSelf, .up = true, .word = membership::SwimState::kAlive, .incarnation = 1}};
 }
 
-std::vector<NodeId> OkService::advertised_nodes() {
+std::vector<NodeId> InMemoryService::advertised_nodes() {
   return std::vector<NodeId>(kPartitions, kSelf);
 }
 

@@ -17,11 +17,11 @@ namespace kindred {
 
 /// A single in-memory node that responds immediately, without quorums, durability or peers. It
 /// lets tests run sessions without a server. Not thread-safe.
-class OkService final : public session::NodeService {
+class InMemoryService final : public session::NodeService {
  public:
   /// `hub` outlives the service.
-  explicit OkService(session::SessionHub& hub);
-  ~OkService() override;
+  explicit InMemoryService(session::SessionHub& hub);
+  ~InMemoryService() override;
 
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
   /// Makes each reading of the precise clock advance the time, as if commands were slow.

@@ -24,7 +24,7 @@ def hints(node):
             for name in ("stored", "delivered", "superseded", "expired", "pending")}
 
 
-class HandoffTest(unittest.TestCase):
+class HintedHandoffTest(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(NODES, {"storage-engine": "rocksdb", "durability": "async"})
         self.addCleanup(self.cluster.destroy)
