@@ -27,7 +27,7 @@ void Client::count(Probes& probes) const {
   probes.add("unknown", unknown_);
   probes.add("reads", reads_);
   probes.add("scans", scans_);
-  probes.add("scans_completed", scans_whole_);
+  probes.add("scans_completed", scans_completed_);
 }
 
 Number Client::any_node() {
@@ -340,7 +340,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   constexpr uint64_t kSlowUs = 100'000;
   const uint64_t took_us = cluster_.queue().now_us() - asked_us;
   const uint64_t timeout_us = timeout_ms * 1000ULL;
-  const bool is_early = took_us < std::min(kSlowUs, timeout_us);
+  const bool is_prompt = took_us < std::min(kSlowUs, timeout_us);
   const Plan& plan = cluster_.plan();
   const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max +
                            plan.sites.round_trip_us_max() / 2;
@@ -354,7 +354,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
                        timeout_us >= messages * late_us + kSlowUs + (may_meet ? kMeetsAllUs : 0);
   const bool may_come_back =
       plan.n_change_every_ms != 0 || (plan.ring_change_every_ms != 0 && plan.reap_every_ms != 0);
-  if (is_failure && quorum.as_configured() && (is_early || is_hung) && !reply.is_lost &&
+  if (is_failure && quorum.as_configured() && (is_prompt || is_hung) && !reply.is_lost &&
       !reply.is_refused && !reply.is_early && plan.must_serve() &&
       (!may_come_back || cluster_.ring_operator().has_spare_replica(key))) {
     cluster_.oracle().fail(
@@ -460,7 +460,7 @@ void Client::next_page(uint64_t cursor) {
     if (page.cursor != 0) {
       return next_page(page.cursor);
     }
-    ++scans_whole_;
+    ++scans_completed_;
     cluster_.oracle().end_scan(scan_);
     think();
   });

@@ -67,7 +67,7 @@ class Client {
   uint64_t values_ = 0;
   uint64_t turn_ = 0;
   uint64_t scans_ = 0;
-  uint64_t scans_whole_ = 0;
+  uint64_t scans_completed_ = 0;
   ScanCheck scan_;
   uint32_t scan_site_ = 0;
   std::vector<std::deque<SavedContext>> contexts_;

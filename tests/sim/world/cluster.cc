@@ -255,9 +255,9 @@ void SimCluster::count_replicas(uint32_t key, uint32_t dot, Stamp stamp, uint64_
     bool is_durable = false;
     Disk& disk = node->disk();
     for (uint32_t place = 0; place < disk.size(); ++place) {
-      const bool counts = place == key || (disk.key_of(place) == key && plan_.is_sloppy(key));
-      is_held = is_held || (counts && knows(disk.at(place).visible.seen_writes, dot));
-      is_durable = is_durable || (counts && knows(disk.synced(place).seen_writes, dot));
+      const bool is_counted = place == key || (disk.key_of(place) == key && plan_.is_sloppy(key));
+      is_held = is_held || (is_counted && knows(disk.at(place).visible.seen_writes, dot));
+      is_durable = is_durable || (is_counted && knows(disk.synced(place).seen_writes, dot));
       is_held = is_held || disk.at(place).visible.logs(key, dot);
       is_durable = is_durable || disk.synced(place).logs(key, dot);
     }

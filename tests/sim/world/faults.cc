@@ -211,10 +211,10 @@ void Faults::set_wan_cut(uint32_t site, bool outbound, bool inbound) {
     }
   }
   if (cluster_.trace().on()) {
-    cluster_.trace().add(cluster_.queue().now_us(),
-                         "WAN of site " + std::to_string(site) + ": outbound " +
-                             (outbound ? "net_partition" : "open") + ", inbound " +
-                             (inbound ? "net_partition" : "open"));
+    cluster_.trace().add(cluster_.queue().now_us(), "WAN of site " + std::to_string(site) +
+                                                        ": outbound " +
+                                                        (outbound ? "cut" : "open") + ", inbound " +
+                                                        (inbound ? "cut" : "open"));
   }
 }
 

@@ -72,8 +72,8 @@ class Faults {
 
   SimCluster& cluster_;
   uint32_t addresses_used_ = 0;
-  uint64_t replaced_ =
-      0;  // Has a bit for the number of each node that left a stale instance behind.
+  /// Has a bit for the number of each node that left a stale instance behind.
+  uint64_t replaced_ = 0;
   uint32_t stale_instances_ = 0;
   bool is_flushing_ = false;
   bool has_lost_founder_ = false;

@@ -99,7 +99,7 @@ struct MessageText {
   std::string operator()(const ExecuteRequest& body) const {
     return "Execute " + text(Dot{body.id.sequence, body.id.source}) + field("term", body.term) +
            field("attempt", body.attempt) + field("purpose", body.purpose) +
-           field("link_reset", body.is_in_doubt) + field("ordered", body.after != 0) +
+           field("in_doubt", body.is_in_doubt) + field("ordered", body.after != 0) +
            field("query", body.is_query()) + (body.step ? step_text(*body.step) : "") +
            (body.operation ? " " + std::string(body.operation->operation.key.key) : "");
   }
