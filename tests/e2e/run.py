@@ -19,8 +19,9 @@ from harness.cluster import Cluster  # noqa: E402
 FILES = "*_test.py"
 # A plain `./kindred test` runs these files, which cover each main feature in a minute or two.
 CORE_FILES = {f"{name}_test.py" for name in """
-    atomic_transactions backup crash databases engines functions guarantees isolation lifecycle lists liveness operator
-    pipeline_order pubsub python_clients reaping redis_commands scripts streams tls transactions watch workers""".split()}
+    atomic_transactions backup crash databases engines functions guarantees isolation lifecycle lists liveness
+    operator pipeline_order pubsub python_clients reaping redis_commands scripts streams tls transactions watch
+    workers""".split()}
 # These files need all processors and run alone. A node that gets no processor time cannot be told from a hung one.
 EXCLUSIVE_FILES = {"large_transactions_test.py"}
 

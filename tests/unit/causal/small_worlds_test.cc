@@ -126,7 +126,7 @@ class Worlds {
     if (shown(world, state) != expected ||
         state.floor != floor_of(world, world.known[replica].floors)) {
       if (++failures_ <= 3) {
-        ADD_FAILURE() << "after " << world.events.size() << " events replica " << replica
+        ADD_FAILURE() << "after " << world.events.size() << " events, replica " << replica
                       << " shows " << shown(world, state) << ", expected " << expected;
       }
     }

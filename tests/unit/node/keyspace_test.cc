@@ -213,11 +213,11 @@ TEST(Keyspaces, AReplicaIsBootstrappedForTheLowestW) {
   for (int source = 0; source < 2; ++source) {
     answer_range(node, range_requests(node).at(0), {}, true);
     node.pass_ms(200);
-    EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapping);
+    EXPECT_EQ(node.replica_state(), core::ReplicaState::kBootstrapping);
   }
   answer_range(node, range_requests(node).at(0), {}, true);
   node.pass_ms(200);
-  EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), core::ReplicaState::kBootstrapped);
 }
 
 }  // namespace

@@ -92,7 +92,7 @@ TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   confirm_good_copy(node);
   EXPECT_EQ(node.ports.quarantined, std::vector<std::string>{"k"});
   EXPECT_NE(node.actor(), before);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "a bootstrapping replica coordinates nothing";
   EXPECT_EQ(replicate(node, some_state(node)).status, AckStatus::kBootstrapping);
@@ -126,7 +126,7 @@ ReplicaState after_a_crash(const Node& crashed) {
   const KeyRef mark = KeyRef::round_mark(kPartition, KeyPartitions(kPartitions));
   started.shard().count_existing(mark, crashed.ports.held(RecordingPorts::name_of(mark)),
                                  started.now);
-  return started.copy_state();
+  return started.replica_state();
 }
 
 TEST(Quarantine, LeavesTheReplicaBootstrappingAfterACrash) {
@@ -153,7 +153,7 @@ TEST(Quarantine, KeepsTheRecordIfTheLossCannotBeStored) {
   node.shard().found_corrupt(Node::key("k"));
   confirm_good_copy(node);
   EXPECT_TRUE(node.ports.quarantined.empty());
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
 }
 
 TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
@@ -167,7 +167,7 @@ TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
     answer_range(node, asked[0], {}, /*done=*/true);
   }
   node.pass_ms(5);
-  ASSERT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  ASSERT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapped);
 }
 
@@ -178,7 +178,7 @@ TEST(ReplicaReset, LeavesTheReplicaBootstrappingAfterACrash) {
   node.shard().receive(
       2, Replicate{1, kEpoch, {agreed, agreed}, Node::key("k"), record, Durability::kLogged, false},
       node.now);
-  ASSERT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  ASSERT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
   node.pass_ms(5);
   for (const auto& read : std::exchange(node.ports.range_reads, {})) {
     node.shard().range_read(read.token, true, {}, /*done=*/true, node.now);
@@ -212,7 +212,7 @@ TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   node.ports.damaged.insert("k");
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.outcome(node.submit(Node::read())).code, OutcomeCode::kDamaged);
 }
 
@@ -231,13 +231,14 @@ TEST(ReplicaBootstrapTest, IsBootstrappedAfterMergingFromEnoughOthers) {
   EXPECT_EQ(asked[0].as<FetchRange>()->after_key, "k");
   EXPECT_EQ(asked[0].as<FetchRange>()->from_hash, first.hash);
   answer_range(node, asked[0], {}, /*done=*/true);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping) << "W=2 of 3: two sources are needed";
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping)
+      << "W=2 of 3: two sources are needed";
   asked = range_requests(node);
   ASSERT_EQ(asked.size(), 1U);
   EXPECT_EQ(asked[0].to, 3U);
   answer_range(node, asked[0], {{first, some_state(node)}}, /*done=*/true,
                FetchStatus::kBootstrapping);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.shard().metrics().bootstrapped_replicas, 1U);
 }
 
@@ -262,7 +263,7 @@ TEST(ReplicaBootstrapTest, BeginsAgainWhenAStoreFails) {
   asked = range_requests(node);
   node.ports.store_status = StoreStatus::kFailed;
   answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, /*done=*/true);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
   node.ports.store_status = StoreStatus::kDone;
   node.pass_ms(5);
   asked = range_requests(node);
@@ -286,7 +287,7 @@ TEST(ReplicaBootstrapTest, SoleReplicaFinishesImmediately) {
   Node node({1});
   node.shard().replicas().at(kPartition).state = ReplicaState::kBootstrapping;
   node.pass_ms(5);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 TEST(Count, FollowsWritesDeletesAndExpiry) {
@@ -318,7 +319,7 @@ TEST(LocalReplicas, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   ASSERT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 1U);
   node.shard().lost(Node::key("k"), /*was_promised=*/true, held, &nothing, node.now);
   EXPECT_NE(node.actor(), actor);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
   EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
@@ -330,7 +331,7 @@ TEST(LocalReplicas, LostUnacknowledgedWriteOnlyChangesTheCount) {
   const State nothing;
   node.shard().lost(Node::key("k"), /*was_promised=*/false, held, &nothing, node.now);
   EXPECT_EQ(node.actor(), actor);  // Only stored() retires the actor.
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 

@@ -103,7 +103,7 @@ TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   node.ports.take<Replicate>();
   const size_t stores = node.ports.stores.size();
   node.set_owners({2, 3, 4}, kMoved);
-  EXPECT_EQ(node.copy_state(), core::ReplicaState::kHandingOff);
+  EXPECT_EQ(node.replica_state(), core::ReplicaState::kHandingOff);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
   EXPECT_EQ(node.ports.stores.size(), stores);

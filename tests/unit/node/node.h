@@ -201,7 +201,7 @@ class Node {
   bool replied(ClientToken token) const { return ports.replied(token); }
   const Outcome& outcome(ClientToken token) const { return ports.outcome(token); }
   ActorId actor() { return shard_.replicas().at(kPartition).actor; }
-  core::ReplicaState copy_state() { return shard_.replicas().at(kPartition).state; }
+  core::ReplicaState replica_state() { return shard_.replicas().at(kPartition).state; }
   shard::Shard& shard() { return shard_; }
 
   RecordingPorts ports;

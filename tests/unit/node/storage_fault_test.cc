@@ -35,7 +35,7 @@ TEST(StorageFault, NothingIsAcknowledged) {
   EXPECT_EQ(node.ports.take<ReplicateAck>()[0].as<ReplicateAck>()->status, AckStatus::kFailed);
   EXPECT_TRUE(node.ports.stores.empty());
   EXPECT_EQ(node.actor(), before) << "it has lost nothing";
-  EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), core::ReplicaState::kBootstrapped);
 }
 
 TEST(StorageFault, WritesGoToOthersAndReadsAreAnswered) {
@@ -82,7 +82,7 @@ TEST(StorageFault, FailedLocalReadIsForwarded) {
   node.shard().loaded(node.ports.loads[0].token, LoadStatus::kFailed, State{}, node.now);
   const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
-  EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), core::ReplicaState::kBootstrapped);
   answer_forward(node, passed[0], ForwardStatus::kRefused);
   answer_forward(node, node.ports.take<Forward>().at(0), ForwardStatus::kRefused);
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kStorageFailed);

@@ -38,7 +38,7 @@ class IncomingReplicaTest : public ::testing::Test {
 };
 
 TEST_F(IncomingReplicaTest, AcksWhatItStoresAndServesNothing) {
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kStored);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
@@ -62,7 +62,7 @@ TEST(IncomingReplicaSetup, DefersWritesUntilItKnowsTheReapRounds) {
       2, Replicate{56, kTransferEpoch, rounds, Node::key("k"), record, Durability::kLogged, false},
       node.now);
   EXPECT_EQ(node.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kBehind);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   FetchRange range;
   range.id = 10;
   range.epoch = kTransferEpoch;
@@ -107,11 +107,11 @@ TEST_F(IncomingReplicaTest, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   EXPECT_EQ(transfers[0].state, ReplicaState::kArriving);
   EXPECT_EQ(transfers[0].source, 2U);
   bootstrap_from(2);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "W=2 of 3: N-W+1 is two";
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving) << "W=2 of 3: N-W+1 is two";
   EXPECT_EQ(node.shard().transfers()[0].keys, 1U);
   node.ports.copy_changes = 0;
   bootstrap_from(3);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_TRUE(node.shard().transfers().empty());
   EXPECT_EQ(node.ports.held("k"), some_state(node));
@@ -147,11 +147,11 @@ TEST_F(IncomingReplicaTest, PendingStoreDoesNotCompleteBootstrap) {
   node.ports.store_status = StoreStatus::kDone;
   node.pass_ms(5);
   for (int source = 0; source < 2; ++source) {
-    EXPECT_EQ(node.copy_state(), ReplicaState::kArriving)
+    EXPECT_EQ(node.replica_state(), ReplicaState::kArriving)
         << "what was merged before counts no more";
     fill();
   }
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 // A source may be bootstrapping because it lost a write that now exists only on the third replica.
@@ -159,9 +159,9 @@ TEST_F(IncomingReplicaTest, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOthe
   node.pass_ms(5);
   bootstrap_from(2);
   bootstrap_from(3, FetchStatus::kBootstrapping);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   bootstrap_from(4, FetchStatus::kBootstrapping);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped) << "nobody knows more";
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped) << "nobody knows more";
 }
 
 TEST_F(IncomingReplicaTest, AsksASourceThatWasBootstrappingAgain) {
@@ -173,7 +173,7 @@ TEST_F(IncomingReplicaTest, AsksASourceThatWasBootstrappingAgain) {
   EXPECT_TRUE(range_requests(node).empty()) << "not at once";
   node.pass_ms(2'500);
   bootstrap_from(3);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, PrefersSourcesInTheSameEpoch) {
@@ -183,25 +183,26 @@ TEST_F(IncomingReplicaTest, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
   bootstrap_from(3);
   bootstrap_from(4);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, RestartsInANewEpoch) {
   node.pass_ms(5);
   bootstrap_from(2);
   node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   node.pass_ms(5);
   const std::vector<Sent> asked = range_requests(node);
   EXPECT_EQ(asked.back().as<FetchRange>()->epoch, kTransferEpoch + 1);
   answer_range(node, asked.back(), {}, true);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "what was merged before counts no more";
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving)
+      << "what was merged before counts no more";
 }
 
 TEST_F(IncomingReplicaTest, IsBootstrappingOnceItLosesWhatItAcked) {
   const ActorId actor = node.actor();
   node.shard().found_corrupt(Node::key("k"));
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
   EXPECT_NE(node.actor(), actor);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kBootstrapping);
@@ -209,15 +210,15 @@ TEST_F(IncomingReplicaTest, IsBootstrappingOnceItLosesWhatItAcked) {
   // recover the writes that it acknowledged.
   node.pass_ms(5);
   for (NodeId source : {2, 3, 4}) {
-    EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+    EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
     bootstrap_from(source);
   }
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, KeepsBootstrappingIfThePhaseAdvancesEarly) {
   node.move(move_to({1, 3, 4}, membership::MovePhase::kReadNew), kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapping);
 }
 
 TEST_F(IncomingReplicaTest, IgnoresStoresFromAnAbandonedBootstrap) {
@@ -235,15 +236,15 @@ TEST_F(IncomingReplicaTest, IgnoresStoresFromAnAbandonedBootstrap) {
     ASSERT_EQ(asked.size(), 1U);
     answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, true);
   }
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(IncomingReplicaTest, IsHandedOffWhenItsMoveIsRolledBack) {
   node.set_owners({2, 3, 4}, kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kHandingOff);
   const ActorId actor = node.actor();
   node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   EXPECT_NE(node.actor(), actor) << "it may lack what the other one had met";
 }
 
@@ -275,7 +276,7 @@ TEST(RegainedPartition, ReturningReplicaBootstrapsAgain) {
   Node node;
   const ActorId actor = node.actor();
   node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kTransferEpoch + 5);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kArriving);
   EXPECT_NE(node.actor(), actor);
 }
 
@@ -284,7 +285,7 @@ TEST(RetainedReplica, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile)
   Node node;
   const ActorId actor = node.actor();
   node.move(move_to({1, 2}), kTransferEpoch);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kBootstrapped);
   ASSERT_EQ(node.shard().transfers().size(), 1U);
   EXPECT_EQ(node.shard().transfers()[0].state, ReplicaState::kArriving);
   node.submit(Node::read());
@@ -364,7 +365,7 @@ class OutgoingReplicaTest : public ::testing::Test {
 };
 
 TEST_F(OutgoingReplicaTest, ServesNoRequests) {
-  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kHandingOff);
   EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
   EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kNotOwner);
@@ -387,7 +388,7 @@ TEST_F(OutgoingReplicaTest, IsErasedOnceEveryOwnerHasItsData) {
   ASSERT_TRUE(give_page()) << "all owners have it: it is erased";
   EXPECT_TRUE(is_erased());
   node.pass_ms(5);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kNone);
+  EXPECT_EQ(node.replica_state(), ReplicaState::kNone);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_EQ(node.shard().metrics().handed_off_replicas, 1U);
   node.pass_ms(5);
@@ -476,7 +477,7 @@ TEST_F(OutgoingReplicaTest, IsFoundAgainAfterARestart) {
   EXPECT_FALSE(restarted.shard().needs_tick());
   EXPECT_TRUE(
       restarted.shard().count_existing(Node::key("k"), some_state(restarted), restarted.now));
-  EXPECT_EQ(restarted.copy_state(), ReplicaState::kHandingOff);
+  EXPECT_EQ(restarted.replica_state(), ReplicaState::kHandingOff);
   EXPECT_TRUE(restarted.shard().needs_tick());
   restarted.pass_ms(5);
   EXPECT_EQ(range_requests(restarted).size(), 1U);
