@@ -79,7 +79,7 @@ class GossipReceiver {
 
 /// Returns a message in which Alice reports that Carol is alive.
 std::string gossip_payload() {
-  Gossip gossip{{kAlice, 1001, 77}, 1'700'000'000'000, {1, 2, 3, 4}, {}};
+  Gossip gossip{{kAlice, 1001, 77}, 1'700'000'000'000, {1, 2}, {}};
   gossip.message.kind = SwimKind::kPing;
   gossip.message.sequence = 5;
   gossip.message.incarnation = 1;
