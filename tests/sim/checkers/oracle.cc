@@ -95,7 +95,6 @@ void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome*
   if (write_result != WriteResult::kAcked) {
     return;
   }
-  ++acked_;
   write.acked_us = now_us;
   write.applied = outcome->applied || write.kind == OpKind::kSet || write.is_put();
   write.integer = outcome->integer;
@@ -392,12 +391,12 @@ void Oracle::check_claims(uint32_t key, const CausalContext& context, const Seen
   }
 }
 
-void Oracle::check_replica_counts(uint32_t number, const ReplicaCounts& copies) {
+void Oracle::check_replica_counts(uint32_t number, const ReplicaCounts& counts) {
   const Write& write = writes_[number];
-  if (copies.held < copies.needed || copies.durable < copies.durable_needed) {
-    fail("acknowledged with " + std::to_string(copies.held) + " replicas of " +
-         std::to_string(copies.needed) + " needed, " + std::to_string(copies.durable) + " of " +
-         std::to_string(copies.durable_needed) + " synced: " + name(write));
+  if (counts.held < counts.needed || counts.durable < counts.durable_needed) {
+    fail("acknowledged with " + std::to_string(counts.held) + " replicas of " +
+         std::to_string(counts.needed) + " needed, " + std::to_string(counts.durable) + " of " +
+         std::to_string(counts.durable_needed) + " synced: " + name(write));
   }
 }
 

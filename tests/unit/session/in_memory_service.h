@@ -17,19 +17,17 @@ namespace kindred {
 
 /// A single in-memory node that responds immediately, without quorums, durability or peers. It
 /// lets tests run sessions without a server. Not thread-safe.
-class OkService final : public session::NodeService {
+class InMemoryService final : public session::NodeService {
  public:
   /// `hub` outlives the service.
-  explicit OkService(session::SessionHub& hub);
-  ~OkService() override;
+  explicit InMemoryService(session::SessionHub& hub);
+  ~InMemoryService() override;
 
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
   /// Makes each reading of the precise clock advance the time, as if commands were slow.
   void set_step_ms(uint64_t step_ms) { step_ms_ = step_ms; }
   void set_ready(bool ready) { ready_ = ready; }
   bool stopped() const { return stopped_; }
-  /// Sets the client address that CLUSTER commands report for this node.
-  void set_address(std::string host, uint16_t port);
   std::vector<std::pair<std::string, std::string>>& directives() { return directives_; }
 
   void submit(ClientToken token, const Operation& operation) override;
