@@ -173,8 +173,8 @@ void SessionHub::text_done(ClientToken token, std::string&& text) {
   dispatch_to_task(token, &Task::text_done, text);
 }
 
-void SessionHub::status_done(ClientToken token, std::string&& error) {
-  dispatch_to_task(token, &Task::status_done, error);
+void SessionHub::status_done(ClientToken token, Result<>&& status) {
+  dispatch_to_task(token, &Task::status_done, status);
 }
 
 void SessionHub::ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) {
@@ -188,16 +188,13 @@ void SessionHub::survey_done(ClientToken token, SurveyResult&& result) {
 // --- cluster-wide queries and key changes ---
 
 notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
-  const std::vector<std::string>& words = query.words;
   notifications::Tally tally;
   switch (query.kind) {
-    case notifications::PollQuery::Kind::kNothing:
-      // If the query names a script, report whether this node still lacks that script.
-      if (!words.empty() && !scripts().catalog().is_loaded(words[0])) {
-        tally[""] = 1;
-      }
+    case notifications::PollQuery::Kind::kLacksScript:
+      tally[""] = scripts().catalog().is_loaded(query.names[0]) ? 0 : 1;
       break;
     case notifications::PollQuery::Kind::kKillScripts:
+    case notifications::PollQuery::Kind::kKillFunctions:
     case notifications::PollQuery::Kind::kBusyFunctions:
     case notifications::PollQuery::Kind::kScriptRuns:
     case notifications::PollQuery::Kind::kScriptVerdict:
@@ -209,15 +206,16 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
     case notifications::PollQuery::Kind::kPatterns:
       return pubsub_.answer(query);
     case notifications::PollQuery::Kind::kSentinelName:
-      sentinel_.learn(words[0], service_->mono_ms());
+      sentinel_.learn(query.names[0], service_->mono_ms());
       break;
     case notifications::PollQuery::Kind::kState:
       tally[notifications::worker_state::kBehind] =
-          gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;
+          gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.epoch ? 1 : 0;
       tally[notifications::worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
       break;
-    case notifications::PollQuery::Kind::kLargeKeys:
-      break;  // The worker's shard answers it.
+    case notifications::PollQuery::Kind::kNothing:
+    case notifications::PollQuery::Kind::kLargeKeys:  // The worker's shard answers it.
+      break;
   }
   return tally;
 }

@@ -57,8 +57,8 @@ void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, 
   if (*count && KeyGroups(wanted) != KeyGroups(cluster_config()->keyspaces)) {
     migration_driver_->begin(
         std::move(wanted),
-        [done, count](std::string_view error) {
-          error.empty() ? done(*count) : done(make_error(std::string(error)));
+        [done, count](const Result<>& migrated) {
+          done(migrated ? *count : make_error(migrated.error()));
         },
         io::Loop::mono_us() / 1000);
     return migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
@@ -179,7 +179,7 @@ void KeyspaceChanges::measure(std::function<void(colocation::ReplicaSizes)> done
 void KeyspaceChanges::find_large_keys(uint64_t bytes_min,
                                       std::function<void(colocation::LargeKeys)> done) {
   // If a member does not answer, the other replicas of its keys still report them.
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .number = bytes_min},
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kLargeKeys, .bytes_min = bytes_min},
                       [report = std::move(done)](const notifications::Tally& tally, bool) {
                         colocation::LargeKeys keys;
                         for (const auto& [key, replicas] : tally) {
@@ -194,8 +194,7 @@ void KeyspaceChanges::scan(const ScanRequest& request, std::function<void(ScanPa
   context_.workers.main().hub().gateway().router().migrator().scan(request, std::move(done));
 }
 
-void KeyspaceChanges::colocate(Colocations wanted,
-                               std::function<void(std::string_view error)> done) {
+void KeyspaceChanges::colocate(Colocations wanted, colocation::MigrationDriver::Done done) {
   migration_driver_->colocate(std::move(wanted), std::move(done), io::Loop::mono_us() / 1000);
   migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }
@@ -242,7 +241,7 @@ NodeId KeyspaceChanges::driver_for(NodeId named) {
 
 void KeyspaceChanges::ask_members(uint64_t epoch,
                                   std::function<void(const colocation::MembersState&)> done) {
-  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch},
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .epoch = epoch},
                       [report = std::move(done)](notifications::Tally tally, bool all_answered) {
                         report({all_answered, tally[notifications::worker_state::kBehind] != 0,
                                 tally[notifications::worker_state::kWrites] != 0,

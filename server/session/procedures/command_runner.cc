@@ -507,8 +507,8 @@ bool CommandRunner::resume_lua() {
 
 void CommandRunner::end_lua() {
   if (lua_->is_loading()) {
-    const std::string error = lua_->error();
-    return error.empty() ? start_lua() : abort("ERR " + error);
+    const Result<> loaded = lua_->status();
+    return loaded ? start_lua() : abort("ERR " + loaded.error());
   }
   const resp::ReplyBuffer reply = lua_->take_result();
   if (lua_->is_aborted()) {
@@ -674,8 +674,8 @@ void CommandRunner::request_verdict() {
   }
   asked_ms_ = now_ms;
   hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptRuns,
-                           .words = {std::to_string(running_ms())},
-                           .number = request_.position.id});
+                           .request_id = request_.position.id,
+                           .running_ms = running_ms()});
 }
 
 std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub, const Operation& operation,

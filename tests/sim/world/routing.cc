@@ -50,10 +50,10 @@ void SimRouting::schedule_migration() {
     if (cluster.is_healing() || (next == 0 && !plan.colocates_automatically())) {
       return;
     }
-    const auto count = [&cluster, next](std::string_view error) {
-      cluster.probes().add(!error.empty() ? "migration_refused"
-                           : next == 0    ? "migrated_back"
-                                          : "migrated");
+    const auto count = [&cluster, next](const Result<>& result) {
+      cluster.probes().add(!result     ? "migration_refused"
+                           : next == 0 ? "migrated_back"
+                                       : "migrated");
     };
     if (plan.colocates_automatically()) {
       migration_driver_.colocate(rules_for(plan, next).colocations, count, now_ms());
@@ -153,10 +153,10 @@ NodeId SimRouting::driver_for(NodeId named) {
 
 void SimRouting::add_member_state(uint64_t epoch, colocation::MembersState* state) const {
   state->any_writes |= !router_.is_drained();
-  for (ShardHost* host : node_.shards()) {
-    state->any_behind |= host->config_epoch() < epoch;
-    state->any_writes |= host->shard().has_late_writes();
-    state->any_sweeps |= host->shard().is_sweeping();
+  for (SimShardDriver* driver : node_.shards()) {
+    state->any_behind |= driver->config_epoch() < epoch;
+    state->any_writes |= driver->shard().has_late_writes();
+    state->any_sweeps |= driver->shard().is_sweeping();
   }
 }
 

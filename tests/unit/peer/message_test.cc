@@ -378,7 +378,7 @@ TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
   const auto asks = [this](std::string_view nodes) {
     std::string body(8, 'i');
     body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes) + '\0';
-    std::string bytes(1, static_cast<char>(peer::MessageKind::kTreeFetch));
+    std::string bytes(1, static_cast<char>(peer::kKindOf<TreeFetch>));
     const auto size = static_cast<uint32_t>(body.size());
     bytes.append(reinterpret_cast<const char*>(&size), sizeof size);
     bytes += body;
@@ -422,13 +422,13 @@ TEST_F(MessageTest, GarbageIsRejectedOrRoundTrips) {
   for (const Message& message : messages_) {
     const std::string bytes = bytes_of(message);
     for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
-      std::string spoilt = bytes;
-      spoilt[bit / 8] = static_cast<char>(spoilt[bit / 8] ^ (1 << (bit % 8)));
-      if (!read_all(reader_, spoilt, 1, &again)) {
+      std::string corrupted = bytes;
+      corrupted[bit / 8] = static_cast<char>(corrupted[bit / 8] ^ (1 << (bit % 8)));
+      if (!read_all(reader_, corrupted, 1, &again)) {
         ++refused;
       } else {
         ++accepted;
-        EXPECT_EQ(again, spoilt);
+        EXPECT_EQ(again, corrupted);
       }
     }
   }

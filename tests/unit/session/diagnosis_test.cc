@@ -75,8 +75,9 @@ TEST(SaveTest, AnswersAsRedisDoes) {
   for (size_t i = 0; i < 3; ++i) {
     ASSERT_EQ(saves.size(), i + 1);
     EXPECT_EQ(saves[i].second, i > 0) << "in the background";
-    worker.service().client().status_done(saves[i].first,
-                                          i == 2 ? "ERR Background save already in progress" : "");
+    worker.service().client().status_done(
+        saves[i].first,
+        i == 2 ? make_error("ERR Background save already in progress") : Result<>());
     worker.hub().resume();
   }
   EXPECT_EQ(sent(session),
@@ -150,9 +151,9 @@ TEST_F(SlowlogTest, TruncatesLongCommandsAndHidesSecrets) {
   EXPECT_EQ(slow()[0].args, (std::vector<std::string>{"AUTH", "(redacted)"}));
 }
 
-class OkDiagnosisTest : public OkTest {};
+class DiagnosisCommandsTest : public SessionTest {};
 
-TEST_F(OkDiagnosisTest, SlowlogShowsItsEntries) {
+TEST_F(DiagnosisCommandsTest, SlowlogShowsItsEntries) {
   worker_.settings().slow_log_us = 0;
   say(session_, "SET k v");
   const resp::Reply log = parsed(say(session_, "SLOWLOG GET 1"));
@@ -165,7 +166,7 @@ TEST_F(OkDiagnosisTest, SlowlogShowsItsEntries) {
   EXPECT_EQ(parsed(say(session_, "SLOWLOG GET")).elements.size(), 1U) << "the reset itself";
 }
 
-TEST_F(OkDiagnosisTest, HistogramCountsCalls) {
+TEST_F(DiagnosisCommandsTest, HistogramCountsCalls) {
   say(session_, "HELLO 3");
   say(session_, "SET k v");
   say(session_, "SET k v");
@@ -194,7 +195,7 @@ TEST(LatencyHistogram, CountsUpToBounds) {
   EXPECT_EQ(up_to_1024, 6U);
 }
 
-TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
+TEST_F(DiagnosisCommandsTest, HitsAndMissesAreCounted) {
   struct Case {
     const char* command;
     uint64_t hits;
@@ -226,11 +227,11 @@ TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
   }
 }
 
-TEST_F(OkDiagnosisTest, RewritingTheLogAnswersAsInRedis) {
+TEST_F(DiagnosisCommandsTest, RewritingTheLogAnswersAsInRedis) {
   EXPECT_EQ(say(session_, "BGREWRITEAOF"), "+Background append only file rewriting started\r\n");
 }
 
-class PauseTest : public OkTest {
+class PauseTest : public SessionTest {
  protected:
   session::Session& other_ = worker_.connect();
 };

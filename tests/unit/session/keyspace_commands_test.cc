@@ -16,7 +16,7 @@ class KeyspaceCommandsTest : public testing::Test {
   session::Session& session_ = worker_.connect();
 };
 
-TEST_F(KeyspaceCommandsTest, SetAsksForARowAndAnswersOk) {
+TEST_F(KeyspaceCommandsTest, SetSubmitsTheKeyspaceAndAnswersOk) {
   receive(session_, line("KEYSPACE SET cart:* r 1 RESOLVER Union REGISTERS off TTL 60000"));
   ASSERT_EQ(requests().size(), 1U);
   EXPECT_EQ(requests()[0].second.kind, session::KeyspaceRequest::kSet);
@@ -36,7 +36,7 @@ TEST_F(KeyspaceCommandsTest, DelAnswersHowManyThereWere) {
 
 TEST_F(KeyspaceCommandsTest, NodeErrorsAreRelayed) {
   receive(session_, line("KEYSPACE SET a* RESOLVER other"));
-  worker_.service().client().status_done(requests()[0].first, "ERR no such resolver");
+  worker_.service().client().status_done(requests()[0].first, make_error("ERR no such resolver"));
   EXPECT_EQ(sent(session_), "-ERR no such resolver\r\n");
 }
 

@@ -17,19 +17,17 @@ namespace kindred {
 
 /// A single in-memory node that responds immediately, without quorums, durability or peers. It
 /// lets tests run sessions without a server. Not thread-safe.
-class OkService final : public session::NodeService {
+class InMemoryService final : public session::NodeService {
  public:
   /// `hub` outlives the service.
-  explicit OkService(session::SessionHub& hub);
-  ~OkService() override;
+  explicit InMemoryService(session::SessionHub& hub);
+  ~InMemoryService() override;
 
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
   /// Makes each reading of the precise clock advance the time, as if commands were slow.
   void set_step_ms(uint64_t step_ms) { step_ms_ = step_ms; }
   void set_ready(bool ready) { ready_ = ready; }
   bool stopped() const { return stopped_; }
-  /// Sets the client address that CLUSTER commands report for this node.
-  void set_address(std::string host, uint16_t port);
   std::vector<std::pair<std::string, std::string>>& directives() { return directives_; }
 
   void submit(ClientToken token, const Operation& operation) override;
@@ -52,12 +50,13 @@ class OkService final : public session::NodeService {
   void flush(ClientToken token, DatabaseSet databases) override;
   void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
   void info(ClientToken token, std::vector<std::string> sections) override;
-  void drain(ClientToken token, bool) override { hub_.status_done(token, ""); }
-  void undrain(ClientToken token) override { hub_.status_done(token, ""); }
-  void can_stop(ClientToken token, std::string) override { hub_.status_done(token, ""); }
-  void clear_gossip(ClientToken token) override { hub_.status_done(token, ""); }
+  void drain(ClientToken token, bool) override { hub_.status_done(token, {}); }
+  void undrain(ClientToken token) override { hub_.status_done(token, {}); }
+  void can_stop(ClientToken token, std::string) override { hub_.status_done(token, {}); }
+  void clear_gossip(ClientToken token) override { hub_.status_done(token, {}); }
   void change_ring(ClientToken token, membership::RingChange) override {
-    hub_.status_done(token, "ERR this standalone test server does not support ring changes");
+    hub_.status_done(token,
+                     make_error("ERR this standalone test server does not support ring changes"));
   }
   void ring_metrics(ClientToken token) override { hub_.ring_metrics_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
@@ -68,17 +67,18 @@ class OkService final : public session::NodeService {
   }
   void save(ClientToken token, bool) override {
     last_save_s_ = now_ms_ / 1000;
-    hub_.status_done(token, "");
+    hub_.status_done(token, {});
   }
   uint64_t last_save_s() override { return last_save_s_; }
   void change_users(ClientToken token, access::UserChange change) override;
   void change_keyspaces(ClientToken token, session::KeyspaceRequest) override {
-    hub_.status_done(token, "ERR this standalone test server does not support keyspaces");
+    hub_.status_done(token,
+                     make_error("ERR this standalone test server does not support keyspaces"));
   }
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
   void rewrite_config(ClientToken token) override {
-    hub_.status_done(token, "ERR The server is running without a config file");
+    hub_.status_done(token, make_error("ERR The server is running without a config file"));
   }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
@@ -90,7 +90,7 @@ class OkService final : public session::NodeService {
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
   void replicate_libraries(ClientToken token,
                            std::shared_ptr<const catalog::CatalogUpdate>) override {
-    hub_.status_done(token, "");
+    hub_.status_done(token, {});
   }
   void shut_down() override { stopped_ = true; }
 
