@@ -47,10 +47,12 @@ class Cachegrind:
     """Counts the instructions of pipelined requests.
 
     Timers add work for every second that a run takes, so this uses the fastest tool that can count.
+    The cost of starting three nodes varies by about 20 million instructions. The runs must be long
+    enough to make that about 1 % of their difference, which takes more of the cheaper GETs.
     """
 
     suffix = "instructions"
-    pipeline, requests = 16, (16000, 48000)
+    pipeline, requests = 16, {"set": (16000, 48000), "get": (16000, 144000)}
 
     @staticmethod
     def prefix(folder):
@@ -69,7 +71,7 @@ class Strace:
     """
 
     suffix = "syscalls"
-    pipeline, requests = 1, (500, 2500)
+    pipeline, requests = 1, {"set": (500, 2500), "get": (500, 2500)}
     CALL = re.compile(r"^\d+ +\w+\(", re.MULTILINE)
     TIMED_OUT = re.compile(r"epoll_p?wait\b.*\[\], \d+, [1-9]\d*\b.*= 0$", re.MULTILINE)
     CALLS_PER_HEDGED_READ = 6  # One write, wait and read each for the request and the reply.
@@ -120,9 +122,9 @@ def count_of_run(tool, subject_name, command, requests):
 
 
 def per_operation(tool, subject_name, command):
-    few, many = (count_of_run(tool, subject_name, command, requests)
-                 for requests in tool.requests)
-    return round((many - few) / (tool.requests[1] - tool.requests[0]), 2)
+    short, long = tool.requests[command]
+    few, many = (count_of_run(tool, subject_name, command, requests) for requests in (short, long))
+    return round((many - few) / (long - short), 2)
 
 
 def take(metrics):
