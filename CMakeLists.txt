@@ -28,7 +28,7 @@ endif()
 set_property(GLOBAL PROPERTY JOB_POOLS compilers=${compilers_max})
 set(CMAKE_JOB_POOL_COMPILE compilers)
 
-# Source paths are relative to the root, so that all checkouts on a machine share one compiler cache.
+# Source paths are relative to the root, so that messages and programs do not depend on the checkout's location.
 include_directories(${PROJECT_SOURCE_DIR})
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 find_program(KINDRED_CCACHE ccache)

@@ -189,6 +189,8 @@ std::string ContextCodec::encode(std::string_view key, const ClientContext& cont
     return encode(key, within_limit(context));
   }
   KINDRED_ASSERT(crypto_->can_sign(), "A cluster has a key with which to sign contexts.");
+  KINDRED_ASSERT(record::client_context_bytes_max(context) <= kFieldBytesMax,
+                 "A context within the limit of entries fits its buffer.");
   char bytes[kContextBytesMax];
   bytes[0] = static_cast<char>(kContextFormat);
   bytes[1] = static_cast<char>(crypto_->signing_key_id());

@@ -26,7 +26,7 @@ void AntiEntropy::exchange_all(const Pairs& pairs, Reason reason, RepairReport r
   }
   const auto add = [sum = std::make_shared<RepairReport>(report),
                     left = std::make_shared<size_t>(pairs.size()),
-                    done](const SyncResult& result, Now later) {
+                    done = std::move(done)](const SyncResult& result, Now later) {
     sum->ok = sum->ok && result.ok;
     sum->exchanges += result.ok ? 1 : 0;
     sum->keys_compared += result.keys_compared;

@@ -20,10 +20,12 @@ size_t index_of_reason(Reason reason) {
 }  // namespace
 
 void PartitionSync::start(std::shared_ptr<Transfer> transfer, Transfer::Done done, Now now) {
-  transfer->number_ = ++last_number_;
-  transfer->done_ = std::move(done);
-  transfers_[transfer->number_] = transfer;
-  transfer->tick(now);
+  // If the first tick ends the transfer, this may be its last reference.
+  const std::shared_ptr<Transfer> started = std::move(transfer);
+  started->number_ = ++last_number_;
+  started->done_ = std::move(done);
+  transfers_[started->number_] = started;
+  started->tick(now);
 }
 
 /// A bootstrap or handoff turns to peers in all sites, so only the cluster's shape counts for it.

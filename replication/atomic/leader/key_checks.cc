@@ -311,13 +311,13 @@ KeyChecks::~KeyChecks() = default;
 template <typename Kind>
 Kind& KeyChecks::add(const void* owner, const KeyRef& key, Callback then, Now now) {
   auto made = std::make_unique<Kind>(*this);
-  Kind& check = *made;
+  Check& check = *made;
   check.owner = owner;
   check.name.assign(key);
   check.then = std::move(then);
   check.began_us = now.mono_us;
   checks_.emplace(check.id, std::move(made));
-  return check;
+  return static_cast<Kind&>(check);
 }
 
 void KeyChecks::start(const void* owner, const KeyRef& key, IsEligible is_eligible, Callback then,

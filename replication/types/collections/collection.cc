@@ -202,6 +202,7 @@ State Collection::part_with(std::span<const std::string_view> names) const {
 State Collection::expiring_fields(size_t first, size_t count) const {
   const std::vector<Sibling> entries = secondary_.range(first, count);
   std::vector<std::string_view> names;
+  names.reserve(entries.size());
   for (const Sibling& entry : entries) {
     names.push_back(entry.value.bytes());
   }

@@ -355,6 +355,7 @@ std::vector<AwaitedKey> awaited_keys(Call& call, int64_t replicas) {
     }
   }
   std::vector<AwaitedKey> keys;
+  keys.reserve(by_key.size() + call.session().write_history().watermarks().size());
   for (auto& [name, key] : by_key) {
     keys.push_back(std::move(key));
   }

@@ -182,7 +182,7 @@ Ending run_verify(Output& out, const std::string& path) {
   for (const std::string& one : backup::backups_to_verify(path)) {
     const Result<std::string> verdict = verify_with_progress(one);
     const std::string& description = verdict ? *verdict : verdict.error();
-    out.paragraph(one + ": " + description, verdict ? "OK " : "FAILED ");
+    out.paragraph(fmt::format("{}: {}", one, description), verdict ? "OK " : "FAILED ");
     backups.push_back({{"path", one}, {"ok", verdict.has_value()}, {"description", description}});
     all_are_good &= verdict.has_value();
   }

@@ -1,3 +1,4 @@
+#include "server/tools/transfer/copying.h"
 
 #include <algorithm>
 #include <functional>
