@@ -44,6 +44,9 @@ void Peers::note_latency(NodeId node, uint64_t waited_us, uint64_t distance_us, 
 bool Peers::has_faster(NodeId node, std::span<const NodeId> others) const {
   const uint64_t late_us = is_any_slow_ ? find(node).late_us : 0;
   return late_us != 0 && std::ranges::any_of(others, [&](NodeId other) {
+           if (other == node) {
+             return false;
+           }
            const Peer& peer = find(other);
            return peer.unresponsive_until_us == 0 &&
                   late_us > 2 * (peer.late_us != 0 ? peer.late_us : topology_.distance_us(other));

@@ -22,11 +22,12 @@ struct Counted {
 Counted count(const AckSet& acks, const QuorumRule& rule) {
   Counted counted;
   for (const Ack& ack : acks.all()) {
-    const bool counts = ack.is_primary || !rule.is_strict;
-    counted.primary += ack.is_primary ? 1 : 0;
-    counted.empty += counts && ack.is_empty ? 1 : 0;
-    counted.nodes += counts && !ack.is_empty ? 1 : 0;
-    counted.durable += counts && ack.durability == Durability::kSynced ? 1 : 0;
+    if (ack.is_primary || !rule.is_strict) {
+      counted.primary += ack.is_primary ? 1 : 0;
+      counted.empty += ack.is_empty ? 1 : 0;
+      counted.nodes += ack.is_empty ? 0 : 1;
+      counted.durable += ack.durability == Durability::kSynced ? 1 : 0;
+    }
   }
   // A fallback node without a hint knows nothing about earlier writes, so it counts only alongside
   // a real replica.

@@ -8,17 +8,6 @@
 #include "replication/sync/exchange.h"
 
 namespace kindred::shard {
-namespace {
-
-template <typename... Handler>
-struct MessageHandlers : Handler... {
-  using Handler::operator()...;
-};
-template <typename... Handler>
-MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
-
-}  // namespace
-
 Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
              LargeRecordPorts* large)
     : core_(config, self, ports, large),
@@ -557,36 +546,46 @@ membership::MemberProgress Shard::progress() const {
 }
 
 void Shard::receive(NodeId from, const Message& message, Now now) {
+  struct Handler {
+    Shard& shard;
+    NodeId from;
+    Now now;
+
+    void operator()(const Replicate& body) { shard.replica_.on_replicate(from, body, now); }
+    void operator()(const ReplicateAck& body) { shard.receive_one(from, body, now); }
+    void operator()(const Fetch& body) { shard.replica_.on_fetch(from, body, now); }
+    void operator()(const FetchReply& body) { shard.receive_one(from, body, now); }
+    void operator()(const Forward& body) { shard.receive_one(from, body, now); }
+    void operator()(const ForwardReply& body) {
+      shard.coordinator_.on_forward_reply(from, body, now);
+    }
+    void operator()(const FetchRange& body) { shard.replica_.on_fetch_range(from, body, now); }
+    void operator()(const FetchRangeReply& body) { shard.receive_one(from, body, now); }
+    void operator()(const TreeFetch& body) {
+      body.is_probe ? shard.site_repair_.on_probe(from, body)
+                    : sync::answer_tree_fetch(shard.sync_, from, body);
+    }
+    void operator()(const TreeReply& body) { shard.sync_.on_reply(from, body.id, body, now); }
+    void operator()(const RoundCall& body) { shard.receive_one(from, body, now); }
+    void operator()(const RoundReply& body) {
+      core::TableId::kind_of(body.id) == core::IdKind::kRoundLookup
+          ? shard.round_lookup_.on_reply(body, now)
+          : shard.reaper_.on_reply(from, body, now);
+    }
+    void operator()(const LeaderMessage& body) { shard.leadership_.receive(from, body, now); }
+    void operator()(const Await& body) { shard.waits_.on_await(from, body, now); }
+    void operator()(const RelayReceipt& body) { shard.core_.relay.on_receipt(from, body, now); }
+    void operator()(const AccessReport& body) { shard.evictor_.on_report(body, now); }
+    void operator()(const ScrubRequest& body) { shard.scrubber_.on_request(from, body, now); }
+    void operator()(const ScrubReply& body) { shard.scrubber_.on_reply(from, body, now); }
+    void operator()(const Wake& body) { shard.core_.ports.wake(body.id); }
+    void operator()(const DifferenceFetch& body) { shard.key_sync_.on_fetch(from, body, now); }
+    void operator()(const DifferenceReply& body) { shard.key_sync_.on_reply(from, body, now); }
+  };
   core_.now_ms = now.cluster_ms;
   from = pass_on(from, message, now);
   core_.peers.note_message(from, now);
-  const MessageHandlers handlers{
-      [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
-      [&](const Fetch& body) { replica_.on_fetch(from, body, now); },
-      [&](const ForwardReply& body) { coordinator_.on_forward_reply(from, body, now); },
-      [&](const FetchRange& body) { replica_.on_fetch_range(from, body, now); },
-      [&](const TreeFetch& body) {
-        body.is_probe ? site_repair_.on_probe(from, body)
-                      : sync::answer_tree_fetch(sync_, from, body);
-      },
-      [&](const TreeReply& body) { sync_.on_reply(from, body.id, body, now); },
-      [&](const RoundReply& body) {
-        core::TableId::kind_of(body.id) == core::IdKind::kRoundLookup
-            ? round_lookup_.on_reply(body, now)
-            : reaper_.on_reply(from, body, now);
-      },
-      [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
-      [&](const Await& body) { waits_.on_await(from, body, now); },
-      [&](const RelayReceipt& body) { core_.relay.on_receipt(from, body, now); },
-      [&](const AccessReport& body) { evictor_.on_report(body, now); },
-      [&](const ScrubRequest& body) { scrubber_.on_request(from, body, now); },
-      [&](const ScrubReply& body) { scrubber_.on_reply(from, body, now); },
-      [&](const Wake& body) { core_.ports.wake(body.id); },
-      [&](const DifferenceFetch& body) { key_sync_.on_fetch(from, body, now); },
-      [&](const DifferenceReply& body) { key_sync_.on_reply(from, body, now); },
-      [&](const auto& body) { receive_one(from, body, now); },
-  };
-  std::visit(handlers, message);
+  std::visit(Handler{*this, from, now}, message);
 }
 
 void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {

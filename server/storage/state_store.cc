@@ -66,6 +66,9 @@ StateStore::StateStore(plugins::Engine& engine, std::function<void()> wake, bool
               std::bind_front(&StateStore::report_storage_status, this)) {}
 
 const GroupedWrite* StateStore::find_pending_write(std::string_view stored_key) const {
+  if (dirty_.empty() && large_.empty() && open_group_->empty() && !is_group_writing_) {
+    return nullptr;
+  }
   if (const DirtyRecords::Record* dirty = dirty_.find(stored_key); dirty != nullptr) {
     return &dirty->write;
   }
