@@ -92,7 +92,7 @@ inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // About 35 ye
 
 /// Validates a keyspace table that was received from a peer or read from disk.
 [[nodiscard]] bool is_valid(const Keyspaces& keyspaces);
-/// Fails if a pattern is invalid. The error is worded to follow "the pattern".
+/// Fails if a pattern is invalid. Callers put "the pattern " before the error to form a sentence.
 Result<> validate_pattern(std::string_view pattern);
 
 /// Returns whether a pattern matches a key name. Neither has a database prefix.

@@ -42,7 +42,7 @@ struct PollQuery {
   uint64_t running_ms = 0;
   std::string abort_reason = {};  // It is empty if the script may continue.
   std::string small_message = {};
-  Value large_message = {};  // It is used if the message is too large to copy for each receiver.
+  Value large_message = {};  // Replaces `small_message` if copying it would be too slow.
 
   bool is_barrier() const { return kind == Kind::kNothing || kind == Kind::kLacksScript; }
   bool is_about_scripts() const {

@@ -307,7 +307,7 @@ struct ElementCount {
   static void fields(auto& io, auto& self) { io.varint(self.total); }
 };
 
-/// The detail of a forwarded SET that a newer version hides.
+/// Reports that a forwarded SET got a lower timestamp than a version that a replica already has.
 struct OvertakenSet {
   Stamp newer_stamp = 0;
   static void fields(auto& io, auto& self) { io(self.newer_stamp); }

@@ -70,7 +70,7 @@ struct Question {
   uint64_t send_at_us = 0;
   /// The interval at which the request is repeated to the nodes that have not answered.
   uint64_t repeat_us = kDefaultRepeatUs;
-  /// If true, each transmission adds a quarter to that interval, until it reaches the default.
+  /// If true, `repeat_us` grows by 25 % with each transmission, up to kDefaultRepeatUs.
   bool backs_off = false;
   /// Called before each transmission. It may update the body, or cancel the survey.
   std::function<void(std::string* body, uint64_t now_us)> on_send = {};

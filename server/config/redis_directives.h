@@ -22,8 +22,8 @@ struct RedisDirective {
   bool (*is_unsafe)(std::string_view value, const Config& config) = nullptr;
   bool is_repeatable = false;  // If so, a later line does not override an earlier one.
 
-  /// Fails unless `value` can be ignored. The error is worded to follow "directive 'name' ", and
-  /// never contains the value.
+  /// Fails unless `value` can be ignored. Callers put "directive 'name' " before the error to form
+  /// a sentence. The error never contains the value.
   Result<> check(std::string_view value, const Config& config) const;
 };
 

@@ -48,7 +48,7 @@ class CatalogService {
 
  private:
   uint64_t version(catalog::CatalogKind kind) const;
-  /// Tells the node that changed the function libraries when this node has saved that change.
+  /// Answers the request once this node has saved the sender's change to the function libraries.
   void confirm_libraries(const survey::Request& request, const survey::Respond& respond);
   Result<> check_confirmations(const survey::Answers& answers) const;
   void receive(NodeId from, const survey::Request& request);

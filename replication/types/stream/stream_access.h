@@ -185,7 +185,7 @@ class StreamView {
  public:
   static StreamView of_group(Key& key, std::string_view group);
   static StreamView of_first_entry(Key& key);
-  /// It has the first entry, all groups, and the first pending entry of each consumer.
+  /// Loads the first entry, all consumer groups, and each consumer's first pending entry.
   static StreamView of_groups(Key& key);
   static StreamView of_consumers(Key& key, std::string_view group);
   /// It has all groups and consumers, `count` entries, and as many pending ones of each consumer.

@@ -51,7 +51,7 @@ struct BackupRequest {
 ///
 /// All calls are made on the worker's event loop thread. Every asynchronous call completes exactly
 /// once at the worker's SessionHub with the given token, possibly before the call returns.
-/// The error that status_done() may receive is an error reply without the leading '-'.
+/// If a call fails, status_done() receives the text of its error reply, such as "ERR ...".
 class NodeService {
  public:
   virtual ~NodeService() = default;
