@@ -50,13 +50,6 @@ void ConfigSync::broadcast_config(const std::shared_ptr<const ClusterConfig>& co
                        ConfigOffer{self_.sender(), config, self_.record.addresses});
     }
   }
-  std::shared_ptr<const ClusterConfig> stripped;
-  for (const Member& member : self_.config().members) {
-    if (member.id != self_.id() && config->find_member(member.id) == nullptr) {
-      stripped = stripped != nullptr ? stripped : without_secrets(*config);
-      self_.ports.send(member.peer_address, ConfigOffer{self_.sender(), stripped});
-    }
-  }
 }
 
 void ConfigSync::answer_foreign(const Address& from, LocalTime now) {
@@ -186,6 +179,14 @@ void ConfigSync::store_config(std::shared_ptr<const ClusterConfig> config, bool 
   self_.record.cluster_config = config;
   self_.record.acceptor = {};
   self_.persist([this, config = std::move(config), should_broadcast](LocalTime now) {
+    // A removed node stops when it learns of its removal. The others may be unable to repeat the
+    // vote without it, so it hears only from a remaining member that has the result on disk.
+    for (const Member& member : self_.config().members) {
+      if (config->find_member(member.id) == nullptr) {
+        self_.ports.send(member.peer_address,
+                         ConfigOffer{self_.sender(), without_secrets(*config)});
+      }
+    }
     install_(config, now);
     if (should_broadcast) {
       broadcast_config(config);

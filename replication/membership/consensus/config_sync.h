@@ -23,7 +23,7 @@ class ConfigSync {
 
   /// Sends the installed configuration. Only members may get its signing keys and ACL users.
   void offer_config(const Address& to, bool with_secrets);
-  /// Sends a new configuration to its members, and to the nodes that it removes.
+  /// Sends a new configuration to its members.
   void broadcast_config(const std::shared_ptr<const ClusterConfig>& config);
   /// Refuses a message from a member of another cluster.
   void answer_foreign(const Address& from, LocalTime now);
@@ -39,7 +39,8 @@ class ConfigSync {
   /// Stores a committed configuration if it is newer than ours. If it removes this node or replaces
   /// its data directory, the node stops instead.
   void accept_config(std::shared_ptr<const ClusterConfig> offered);
-  /// Writes a configuration that lists this node to disk, and then installs it.
+  /// Writes a configuration that lists this node to disk. Then it tells the nodes that the
+  /// configuration removes, and installs it.
   void store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast);
 
  private:

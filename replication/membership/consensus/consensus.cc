@@ -102,6 +102,11 @@ void Consensus::receive(const Accepted& accepted) {
   if (attempt_->accepted(voter, accepted.ballot)) {
     const auto chosen = attempt_->cluster_config();  // Copied, because storing it ends the attempt.
     sync_.broadcast_config(chosen);
+    if (chosen->find_member(self_.id()) == nullptr) {
+      // This node repeats its own removal until a remaining member confirms that it has stored it.
+      propose_from_us_ = resend_us_;
+      return abandon();
+    }
     sync_.accept_config(chosen);
   }
 }
@@ -135,8 +140,7 @@ bool Consensus::config_installed(LocalTime now) {
 }
 
 // Sets a timer after which this node proposes the configuration that it voted for, in case the
-// original proposer never announces the outcome. For example, a leaving member proposes its own
-// removal and exits as soon as that is committed.
+// original proposer never announces the outcome.
 void Consensus::schedule_recovery(LocalTime now) {
   const bool is_open =
       acceptor_.cluster_config != nullptr && acceptor_.instance == number_after(self_.config());

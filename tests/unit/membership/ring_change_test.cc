@@ -238,6 +238,25 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   EXPECT_FALSE(world_.disk(3)->has_left());
 }
 
+// The last member could not repeat the vote alone, so it would never learn that it is the last.
+TEST_F(RingChanges, ALeavingMemberStaysUntilAnotherHasStoredItsRemoval) {
+  const std::size_t leaver = driver_of(found(2));
+  const std::size_t last = 1 - leaver;
+  const auto asked = world_.request_change(leaver, change(ChangeKind::kLeave, ""));
+  EXPECT_EQ(world_.change_outcome(leaver, asked), "ok");
+  const auto has_voted_for_removal = [&] {
+    const auto& voted = world_.disk(last)->acceptor.cluster_config;
+    return voted != nullptr && voted->members.size() == 1;
+  };
+  ASSERT_TRUE(world_.run_until(has_voted_for_removal, 5'000));
+  world_.set_loss(1);
+  world_.run_ms(500);
+  EXPECT_FALSE(world_.driver(leaver).left.has_value());
+  world_.set_loss(0);
+  EXPECT_TRUE(settles({last}));
+  EXPECT_TRUE(world_.run_until([&] { return world_.driver(leaver).left.has_value(); }, 5'000));
+}
+
 TEST_F(RingChanges, ALeavingMemberStaysWhileItHoldsSomething) {
   found(4);
   world_.step(3, [&](Membership& machine, LocalTime now) {
