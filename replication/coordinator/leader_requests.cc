@@ -57,8 +57,12 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
     const bool is_moving = core.topology.is_moving(partition);
     const uint8_t replicas = std::max(write_replicas(op.quorum.write),
                                       is_moving ? write_replicas(op.quorum.write_new) : uint8_t{0});
-    submission.message.replicas =
-        is_moving || replicas > core.topology.replica_count_of(partition) / 2 + 1 ? replicas : 0;
+    // The commit meets a quorum that is at most a majority, but N may fall before the request runs.
+    // A procedure's keys can differ in N, so its leader finds their quorums.
+    const bool may_outgrow = !op.is_procedure && (replicas > 2 || !op.spec.as_configured());
+    const bool is_counted =
+        is_moving || may_outgrow || replicas > core.topology.replica_count_of(partition) / 2 + 1;
+    submission.message.replicas = is_counted ? replicas : 0;
     submission.message.synced = op.quorum.write.durable;
   }
   return submission;
@@ -218,6 +222,7 @@ void LeaderRequests::send_write(CoordinatedOp& op, Purpose purpose, Operation se
   core_.metrics.restamped_writes += purpose == Purpose::kRepeatSet ? 1 : 0;
   set.kind = OpKind::kSet;
   set.key = op.key.ref();
+  set.quorum = op.spec;
   atomic::Forwarder::Submission submission = submission_of(core_, op, set);
   submission.message.purpose = purpose;
   submission.message.dot = dot;

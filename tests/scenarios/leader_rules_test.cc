@@ -26,6 +26,29 @@ TEST_F(LeaderRules, RetryDoesNotCountAReplicaThatSkippedTheEntry) {
   EXPECT_EQ(await(command).code, OutcomeCode::kNoQuorumWrite);
 }
 
+TEST_F(LeaderRules, OnlyAConfiguredQuorumShrinksWithTheReplicas) {
+  run(1, increment());
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<ExecuteRequest>(message) != nullptr;
+  };
+  Operation on_three = increment();
+  on_three.quorum.w = 3;
+  const ClientToken named = submit(2, on_three);
+  const ClientToken configured = submit(2, increment(kOther));
+  pass_ms(20);
+  std::vector<NodeId> owners;
+  for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
+    const auto before = world_.cluster_config.ring.owners(partition);
+    owners.insert(owners.end(), before.begin(), before.begin() + 2);
+  }
+  world_.cluster_config.replicas = 2;
+  world_.cluster_config.ring = Ring::make(exchange_test::kPartitions, 2, 2, owners).value();
+  advance_epoch();
+  world_.drops = nullptr;
+  EXPECT_EQ(await(named).code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(await(configured).code, OutcomeCode::kOk);
+}
+
 TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   run(1, increment());
   ASSERT_TRUE(stored(3).never_written());

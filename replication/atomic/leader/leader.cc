@@ -1,6 +1,7 @@
 #include "replication/atomic/leader/leader.h"
 
 #include <algorithm>
+#include <array>
 #include <memory>
 #include <utility>
 
@@ -26,6 +27,18 @@ bool may_follow_other_leader(const core::ShardCore& core, const GroupLog& log,
   return (predecessor.leader != 0 && predecessor.leader != core.self) ||
          !log.config().sources.empty() ||
          core::Topology::number_of(predecessor.epoch) < log.config().adopted;
+}
+
+/// Returns true if the client has named a write quorum above the group's number of replicas, which
+/// must have fallen since. Only a configured quorum is capped at that number.
+bool exceeds_replicas(const ExecuteRequest& request, uint8_t replica_count) {
+  if (request.operation == nullptr || request.step != nullptr) {
+    return false;
+  }
+  const QuorumSpec& asked = request.operation->operation.quorum;
+  return std::ranges::any_of(std::array{asked.w, asked.pw, asked.dw}, [&](uint8_t number) {
+    return number != QuorumSpec::kAsConfigured && number > replica_count;
+  });
 }
 
 }  // namespace
@@ -354,10 +367,11 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   }
   const ExecuteRequest& request = executor_->request(id);
   const core::ShardCore& core = context_.core;
-  const bool is_uncountable = request.replicas != 0 &&
-                              request.replicas > majority_size(core, log_.group()) &&
-                              may_lack_replicas(request);
-  if (!is_uncountable &&
+  const bool must_fail =
+      request.replicas != 0 &&
+      (exceeds_replicas(request, core.topology.replica_count_of(log_.group())) ||
+       (request.replicas > majority_size(core, log_.group()) && may_lack_replicas(request)));
+  if (!must_fail &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
       (request.synced == 0 ||
        followers_.is_stored(batch.index, request.synced, /*is_synced=*/true))) {
@@ -365,8 +379,8 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     return true;
   }
   const uint64_t start_us = core.peers.timeout_start_us(log_.group(), batch.sealed_us);
-  if (!is_uncountable && (now.mono_us < start_us + context_.request_timeout_us() * 9 / 10 ||
-                          followers_.is_transferring(now))) {
+  if (!must_fail && (now.mono_us < start_us + context_.request_timeout_us() * 9 / 10 ||
+                     followers_.is_transferring(now))) {
     return false;
   }
   Outcome error = failure(OutcomeCode::kNoQuorumWrite);
