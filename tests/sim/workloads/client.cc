@@ -240,9 +240,14 @@ void Client::ask(Request request, Write event, const SavedContext& given) {
 void Client::took(const SentWrite& asked, Reply&& reply) {
   cluster_.check_answer_time(reply, asked.at_us, asked.timeout_ms);
   const OpKind kind = cluster_.oracle().write(asked.write).kind;
+  const Plan& plan = cluster_.plan();
+  const bool may_be_uncountable =
+      kind == OpKind::kSet &&
+      plan.write_quorum(cluster_.oracle().write(asked.write).key) > plan.replicas / 2 + 1 &&
+      cluster_.membership_checker().epochs_since(asked.at_us) != 0;
   const bool may_stop =
-      kind == OpKind::kModify ||
-      (reply.outcome.code == OutcomeCode::kNoQuorumWrite && cluster_.has_gone(reply.outcome.dot));
+      kind == OpKind::kModify || (reply.outcome.code == OutcomeCode::kNoQuorumWrite &&
+                                  (may_be_uncountable || cluster_.has_gone(reply.outcome.dot)));
   if (!may_stop) {
     check_served(cluster_.oracle().write(asked.write).key, reply, asked.quorum, asked.at_us,
                  asked.timeout_ms);
@@ -329,6 +334,8 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
 /// Checks that requests with the configured quorums succeed in a run without faults, even while
 /// nodes join and leave. These failures are allowed:
 /// - Atomic commands, and writes whose coordinating replica was removed. took() skips both.
+/// - A SET whose W exceeds a majority, if a new term begins while the leader repeats it. The new
+/// leader cannot tell which replicas have skipped the entry. took() skips this too.
 /// - Timeouts that slow messages explain: one round trip, plus two for each new epoch.
 /// - Writes that need all replicas, if a node regains a partition after a reap round and must first
 /// erase its old data.

@@ -97,6 +97,9 @@ class SimCluster {
   void note_cross_partition() { has_cross_partition_ = true; }
   /// Records a round-trip time that a node has measured. It lengthens that node's timeouts.
   void note_distance(uint64_t distance_us) { farthest_us_ = std::max(farthest_us_, distance_us); }
+  /// Records that a node is storing a new entry of the log group.
+  void note_log_progress(uint16_t group) { log_progress_us_[group] = queue_.now_us(); }
+  uint64_t log_progress_us(uint16_t group) { return log_progress_us_[group]; }
   /// Checks that a request was answered within its timeout, not counting pauses.
   void check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms);
   void collect_probes(shard::Shard& shard);
@@ -154,6 +157,7 @@ class SimCluster {
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // The start time and length of each pause.
   uint64_t lost_us_ = 0;                               // When a replica last lost data.
   uint64_t farthest_us_ = 0;
+  std::map<uint16_t, uint64_t> log_progress_us_;
   ClientToken last_token_ = 0;
 };
 

@@ -168,12 +168,14 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPa
     if (!without_faults && prng.chance(plan.slow_chance)) {
       delay += prng.below(plan.slow_us_max);
     }
-    // TCP keeps requests in order. Reordering them across a WAN causes timeouts, so a run without
-    // faults does not do it.
-    if ((plan.keeps_request_order || (plan.is_fault_free && plan.has_sites())) &&
-        !packet->may_repeat) {
-      Link& link = links_[from][to];
-      const uint64_t now_us = cluster_.queue().now_us();
+    Link& link = links_[from][to];
+    const uint64_t now_us = cluster_.queue().now_us();
+    if (plan.is_fault_free && plan.has_sites()) {
+      // TCP keeps messages in order. Across a WAN, a request or log entry that is overtaken costs
+      // as much time as a lost one, so that counts as a fault.
+      link.last_arrival_us = std::max(link.last_arrival_us, now_us + delay);
+      delay = link.last_arrival_us - now_us;
+    } else if (plan.keeps_request_order && !packet->may_repeat) {
       if (std::exchange(link.request_sent_us, now_us) != now_us) {
         link.request_delay_us = delay;
       }

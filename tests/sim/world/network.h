@@ -70,6 +70,7 @@ class Network {
     uint64_t pause_us = 0;
     uint64_t request_sent_us = 0;  // When a client's request was last forwarded.
     uint64_t request_delay_us = 0;
+    uint64_t last_arrival_us = 0;
     std::vector<std::shared_ptr<const SimPacket>> waiting;
   };
 

@@ -988,10 +988,21 @@ WriteResult write_result_of(const Reply& reply) {
   }
 }
 
+bool SimNode::has_log_progressed(const Waiting& waiting) {
+  const auto config = cluster_config();
+  if (config == nullptr || waiting.key >= cluster_.keys().size()) {
+    return false;
+  }
+  const KeyRef& key = cluster_.keys()[waiting.key];
+  const uint16_t group = config->log_groups.group_of(config->partitions().of(key.key, key.slot));
+  return cluster_.log_progress_us(group) > waiting.asked_us;
+}
+
 void SimNode::ask(ClientToken token, Request request, std::function<void(Reply&&)> done) {
   Waiting waiting;
   waiting.key = cluster_.key_index(request.operation.key);
   waiting.kind = request.operation.kind;
+  waiting.asked_us = cluster_.queue().now_us();
   waiting.is_of_connection = request.connection != coordinator::kNoConnection;
   waiting.done = std::move(done);
   has_seen_all_up_ = has_seen_all_up_ || sees_all_up();
@@ -1084,7 +1095,8 @@ void SimNode::answer(ClientToken token, Outcome&& outcome,
   reply.outcome = std::move(outcome);
   reply.cluster_ms = now().cluster_ms;
   reply.is_early = waiting.is_early;
-  reply.may_be_extended = is_write(waiting.kind) || waiting.is_of_connection;
+  reply.may_be_extended =
+      is_write(waiting.kind) || waiting.is_of_connection || has_log_progressed(waiting);
   if (reply.outcome.code == OutcomeCode::kOk) {
     write_context(reply, waiting);
   }

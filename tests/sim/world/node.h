@@ -223,10 +223,14 @@ class SimNode final : public membership::MembershipPorts {
   struct Waiting {
     uint32_t key = 0;
     OpKind kind = OpKind::kRead;
+    uint64_t asked_us = 0;
     bool is_of_connection = false;
     bool is_early = false;
     std::function<void(Reply&&)> done;
   };
+  /// Returns true if the log of the request's key has grown since the request began. A read that
+  /// was sent to the leader restarts its timeout then.
+  bool has_log_progressed(const Waiting& waiting);
   void take(ClientToken token, Request request);
   void drop_requests();
   void replay_early_frames();

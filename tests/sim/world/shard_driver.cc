@@ -523,6 +523,9 @@ StoreStatus SimShardDriver::store_internal(const KeyRef& key, std::string_view r
   kept = DiskRecord{std::string(record), nullptr, nullptr};
   kept.entry = entry;
   kept.effects = std::move(effects);
+  if (entry != nullptr) {
+    cluster_.note_log_progress(key.partition);
+  }
   if (logged && cluster_.trace().on()) {
     trace("logs p" + std::to_string(key.partition) +
           " term=" + std::to_string(logged->promise.term) +
