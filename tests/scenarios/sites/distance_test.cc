@@ -195,6 +195,7 @@ TEST_F(PipelinedLog, EachEntryNeedsItsOwnMajority) {
   EXPECT_EQ(await(first).integer, 1);
   pass_ms(200);
   EXPECT_FALSE(is_answered(second));
+  EXPECT_EQ(shown(stored(1)), "1");
   heal();
   EXPECT_EQ(await(second).integer, 2);
 }
