@@ -151,6 +151,30 @@ TEST_F(Failover, NewLeaderReadsWhatItMissedFromAMajority) {
   EXPECT_EQ(run(2, increment()).integer, 42);
 }
 
+TEST_F(Failover, KeyCheckEndsAlthoughItsFailingExchangesOverlap) {
+  take_down(1);
+  run(2, set("41"));
+  heal();
+  NodeId silent = 3;
+  size_t fetches = 0;
+  world_.drops = [&](NodeId from, NodeId to, const Message& message) {
+    if (const auto* fetch = std::get_if<Fetch>(&message); fetch != nullptr) {
+      fetches += core::TableId::kind_of(fetch->id) == core::IdKind::kKeyCheck ? 1 : 0;
+    }
+    return to == 1 && (std::holds_alternative<FetchReply>(message)
+                           ? from == silent
+                           : !std::holds_alternative<LeaderMessage>(message));
+  };
+  advance_epoch();
+  submit(1, increment());
+  pass_ms(300);
+  silent = 0;
+  pass_ms(20'000);
+  EXPECT_NE(std::exchange(fetches, 0), 0u);
+  pass_ms(10'000);
+  EXPECT_EQ(fetches, 0u);
+}
+
 TEST_F(Failover, LogTailSurvivesARestart) {
   commit_without_node_3(procedure({increment(), increment(kOther)}));
   ASSERT_TRUE(stored(2).never_written());

@@ -99,8 +99,9 @@ class KeyChecks::MajorityCheck final : public Check {
     // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
     // still making progress on loading a large record.
     const uint64_t start_us = core.peers.timeout_start_us(partition, began_us);
-    if (now.mono_us > core.peers.deadline_after(start_us) && count(Peer::kSyncing) == 0 &&
-        now.mono_us > core.peers.extended_deadline_us(name.hash())) {
+    const bool is_late = now.mono_us > core.peers.deadline_after(start_us) &&
+                         now.mono_us > core.peers.extended_deadline_us(name.hash());
+    if (is_late && count(Peer::kSyncing) == 0) {
       return finish(/*ok=*/false, now);
     }
     const bool resends = now.mono_us >= ask_at_us_;
@@ -109,7 +110,9 @@ class KeyChecks::MajorityCheck final : public Check {
     }
     for (const NodeId peer : core.topology.others_up(partition)) {
       Peer& state = peers_[peer];
-      const bool is_open = state != Peer::kSyncing && state != Peer::kCounted;
+      // A late check repeats no exchange, or overlapping ones could keep it alive forever.
+      const bool is_open =
+          state == Peer::kAsked || (!is_late && (state == Peer::kFailed || state == Peer::kMerged));
       if ((state == Peer::kNotAsked || (is_open && resends)) && is_eligible_(peer)) {
         state = Peer::kAsked;
         core.ports.send(peer, Fetch{id, core.topology.epoch(partition), key()});
