@@ -12,6 +12,17 @@ class LeaderRules : public LeaderCluster {
     quorum.write = 3;
     configure_quorum(quorum);
   }
+  void lower_replicas(uint8_t count) {
+    std::vector<NodeId> owners;
+    for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
+      const auto before = world_.cluster_config.ring.owners(partition);
+      owners.insert(owners.end(), before.begin(), before.begin() + count);
+    }
+    world_.cluster_config.replicas = count;
+    world_.cluster_config.ring =
+        Ring::make(exchange_test::kPartitions, count, count, owners).value();
+    advance_epoch();
+  }
 };
 
 TEST_F(LeaderRules, RetryDoesNotCountAReplicaThatSkippedTheEntry) {
@@ -36,17 +47,24 @@ TEST_F(LeaderRules, OnlyAConfiguredQuorumShrinksWithTheReplicas) {
   const ClientToken named = submit(2, on_three);
   const ClientToken configured = submit(2, increment(kOther));
   pass_ms(20);
-  std::vector<NodeId> owners;
-  for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
-    const auto before = world_.cluster_config.ring.owners(partition);
-    owners.insert(owners.end(), before.begin(), before.begin() + 2);
-  }
-  world_.cluster_config.replicas = 2;
-  world_.cluster_config.ring = Ring::make(exchange_test::kPartitions, 2, 2, owners).value();
-  advance_epoch();
+  lower_replicas(2);
   world_.drops = nullptr;
   EXPECT_EQ(await(named).code, OutcomeCode::kNoQuorumWrite);
   EXPECT_EQ(await(configured).code, OutcomeCode::kOk);
+}
+
+TEST_F(LeaderRules, AnExplicitMajorityStillCountsAfterTheReplicasShrink) {
+  run(1, increment());
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<ExecuteRequest>(message) != nullptr;
+  };
+  Operation on_two = increment();
+  on_two.quorum.w = 2;
+  const ClientToken named = submit(2, on_two);
+  pass_ms(20);
+  lower_replicas(1);
+  world_.drops = nullptr;
+  EXPECT_EQ(await(named).code, OutcomeCode::kNoQuorumWrite);
 }
 
 TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
