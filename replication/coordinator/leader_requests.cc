@@ -57,8 +57,8 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
     const bool is_moving = core.topology.is_moving(partition);
     const uint8_t replicas = std::max(write_replicas(op.quorum.write),
                                       is_moving ? write_replicas(op.quorum.write_new) : uint8_t{0});
-    // The commit meets a quorum that is at most a majority, but N may fall before the request runs.
-    // A procedure's keys can differ in N, so its leader finds their quorums.
+    // The leader must count acknowledgements if W exceeds a majority, or could do so after N has
+    // been lowered. For a script or transaction, the leader looks up the W of each key itself.
     const bool may_outgrow = !op.is_procedure && (replicas > 2 || !op.spec.as_configured());
     const bool is_counted =
         is_moving || may_outgrow || replicas > core.topology.replica_count_of(partition) / 2 + 1;

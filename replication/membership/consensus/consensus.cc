@@ -103,7 +103,7 @@ void Consensus::receive(const Accepted& accepted) {
     const auto chosen = attempt_->cluster_config();  // Copied, because storing it ends the attempt.
     sync_.broadcast_config(chosen);
     if (chosen->find_member(self_.id()) == nullptr) {
-      // This node repeats its own removal until a remaining member confirms that it has stored it.
+      // This node keeps proposing its removal until a remaining member has stored the result.
       propose_from_us_ = resend_us_;
       return abandon();
     }

@@ -238,7 +238,7 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   EXPECT_FALSE(world_.disk(3)->has_left());
 }
 
-// The last member could not repeat the vote alone, so it would never learn that it is the last.
+// If the leaving node stopped earlier, the other would lack the majority to recover the decision.
 TEST_F(RingChanges, ALeavingMemberStaysUntilAnotherHasStoredItsRemoval) {
   const std::size_t leaver = driver_of(found(2));
   const std::size_t last = 1 - leaver;
