@@ -91,6 +91,7 @@ nav:
       - Repair: design/repair.md
       - Membership: design/membership.md
       - Several data centres: design/datacenters.md
+      - Mergeable counters: design/counters.md
       - Tools: design/tools.md
       - Building and testing: design/testing.md
       - Disk and wire formats: design/formats.md

@@ -15,7 +15,7 @@ import statistics
 import time
 
 import servers
-from harness.clients import connect, connect_to, race
+from harness.clients import connect, connect_to, merge_counters, race
 from harness.wait import wait_until
 from harness.wan import WanCluster, parse_sites
 
@@ -31,6 +31,12 @@ LOCAL_COMMANDS = {
     "ZADD": lambda client, n: client.zadd("sorted", {n: n}),
     "RPUSH": lambda client, n: client.rpush("list", n),
     "MULTI": lambda client, n: client.pipeline().hset(f"session:{n}", "user", "ada").expire(f"session:{n}", 600).execute(),
+    "INCR, merged": lambda client, n: client.incr("merged:counter"),
+    "INCRBYFLOAT, merged": lambda client, n: client.incrbyfloat("merged:float", 0.1),
+    "HINCRBY, merged": lambda client, n: client.hincrby("merged:hash", n % 10),
+    "ZINCRBY, merged": lambda client, n: client.zincrby("merged:board", 1, n),
+    "rate limiter script, merged": lambda client, n: client.eval(
+        "redis.call('SET', KEYS[1], 0, 'EX', 1, 'NX') return redis.call('INCR', KEYS[1])", 1, "merged:limit"),
 }
 ATOMIC_COMMANDS = {
     "INCR": lambda client: client.incr("atomic:counter"),
@@ -82,6 +88,7 @@ class Benchmarks:
     def local(self):
         print(f"  {'Round trips; the goal for p99 is 0.25':48}{'p50':>8}{'p99':>8}")
         clients = [connect(node, decode_responses=False) for node in self._cluster.nodes]
+        merge_counters(self._cluster.nodes, "merged:*")
         for name, command in LOCAL_COMMANDS.items():
             self._row(name, [elapsed_ms(command, clients[n % len(clients)], n) for n in range(LOCAL_SAMPLES)])
 

@@ -9,7 +9,7 @@ namespace kindred::codec {
 void fields(auto& io, Of<Keyspace> auto& keyspace) {
   io(keyspace.pattern, keyspace.replicas, keyspace.read, keyspace.write, keyspace.has_registers);
   io(keyspace.resolver, keyspace.ttl_ms, keyspace.together, keyspace.leader_datacenter);
-  io(keyspace.evict, keyspace.sloppy);
+  io(keyspace.evict, keyspace.sloppy, keyspace.merges_counters);
   io.optional(keyspace.scope, [&io](auto& scope) { io.choice(scope, QuorumScope::kLocal); });
 }
 

@@ -48,6 +48,13 @@ constexpr ActorId make_actor(uint64_t node_id, uint64_t random) {
   return (node_id & kActorNodeBits) | (random & ~kActorNodeBits);
 }
 
+/// Returns the writer id (actor) that a replica uses for log entries while it is leader. It must
+/// differ from the id used for SETs. A version vector implies that all earlier writes of an actor
+/// are known, so with a shared id, a SET would make unapplied log entries look already overwritten.
+constexpr ActorId log_actor_of(ActorId replica_actor) {
+  return replica_actor ^ ~kActorNodeBits;
+}
+
 constexpr bool may_be_actor_of(uint64_t node_id, ActorId actor) {
   return ((node_id ^ actor) & kActorNodeBits) == 0;
 }

@@ -27,6 +27,9 @@ static_assert(kPositionFieldBytes == kPositionTag.size() + sizeof(Stamp));
 }  // namespace
 
 NamedElement decode_element(ElementLayout layout, const Sibling& stored) {
+  if (is_counter_record(stored)) [[unlikely]] {
+    return {decode_counter_record(stored).name, {}, 0, &stored};
+  }
   std::string_view bytes = stored.value.bytes();
   if (layout == ElementLayout::kScoreAndName && bytes.size() >= sizeof(double)) {
     return {bytes.substr(sizeof(double)), bytes.substr(0, sizeof(double)), 0, &stored};
@@ -95,6 +98,24 @@ Sibling new_ttl_record(std::string_view name, const FieldTtl& ttl) {
   ByteWriter(&bytes).fixed(ttl);
   bytes.append(name);
   return {.dot = {}, .value = Value::copied(bytes), .type = kTypeHash, .is_register = true};
+}
+
+CounterRecordBytes decode_counter_record(const Sibling& record) {
+  ByteReader reader(record.value.bytes());
+  reader.raw(record.type == kTypeCounter ? 0 : kCounterRecordTag.size());
+  const auto kind = std::min(static_cast<CounterRecord>(reader.u8()), CounterRecord::kReset);
+  return {.name = reader.sized(), .kind = kind, .spans = reader.rest()};
+}
+
+Sibling new_counter_record(uint8_t type, const CounterRecordBytes& contents) {
+  std::string bytes(type == kTypeCounter ? "" : kCounterRecordTag);
+  ByteWriter writer(&bytes);
+  writer.u8(static_cast<uint8_t>(contents.kind));
+  writer.sized(contents.name);
+  writer.raw(contents.spans);
+  // The records of a string are not registers, because a SET must spare those that it has not seen.
+  return {
+      .dot = {}, .value = Value::copied(bytes), .type = type, .is_register = type != kTypeCounter};
 }
 
 }  // namespace kindred

@@ -5,7 +5,21 @@
 
 namespace kindred {
 
-void ResolvedField::add(const Sibling& sibling) {
+void ResolvedField::add(const Sibling& sibling, bool has_expired) {
+  if (is_counter_record(sibling)) [[unlikely]] {
+    if (!counter_) {
+      counter_.emplace(sibling.type, decode_counter_record(sibling).name);
+    }
+    counter_->add(sibling, has_expired);
+  } else if (!has_expired) {
+    add_version(sibling);
+  }
+  if (counter_) {
+    counter_->set_field_ttl(version_ttl());
+  }
+}
+
+void ResolvedField::add_version(const Sibling& sibling) {
   // What the current command is adding has no dot yet, and is newer than everything else.
   const Stamp written =
       sibling.dot.is_zero() ? std::numeric_limits<Stamp>::max() : sibling.dot.stamp;
@@ -33,10 +47,42 @@ uint64_t ResolvedField::expire_at_ms() const {
   if (!ttl()) {
     return 0;
   }
-  if (!has_versions()) {
-    return kRetiredFieldMs;
+  const uint64_t at_ms =
+      later_expiry(newest_version_ != 0 ? ttl_.expire_at_ms : kLongAgoMs, increments_end_ms());
+  return later_expiry(at_ms, kRetiredFieldMs);
+}
+
+CounterTtl ResolvedField::version_ttl() const {
+  return ttl() ? CounterTtl{ttl_.set_at, ttl_.expire_at_ms} : CounterTtl{newest_version_, 0};
+}
+
+uint64_t ResolvedField::increments_end_ms() const {
+  uint64_t end_ms = kLongAgoMs;
+  if (counter_) {
+    for (const CounterShare& share : counter_->shares()) {
+      end_ms = later_expiry(end_ms, share.span.ttl.expire_at_ms);
+    }
   }
-  return ttl_.expire_at_ms == 0 ? 0 : std::max(ttl_.expire_at_ms, kRetiredFieldMs);
+  return end_ms;
+}
+
+CounterTtl ResolvedField::current_ttl(uint64_t now_ms) const {
+  std::optional<CounterTtl> latest;
+  const auto consider = [&](const CounterTtl& one) {
+    if (!one.has_passed(now_ms)) {
+      latest = std::max(latest.value_or(one), one);
+    }
+  };
+  if (newest_version_ != 0) {
+    consider(version_ttl());
+  }
+  if (counter_) {
+    for (const CounterShare& share : counter_->shares()) {
+      consider(share.span.ttl);
+    }
+  }
+  // A field that starts again must not take the TTL of a record that it has seen.
+  return latest.value_or(CounterTtl{ttl_.set_at, 0});
 }
 
 ResolvedFields::ResolvedFields(const State& state) {

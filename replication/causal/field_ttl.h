@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/causal/counter.h"
 #include "replication/causal/element_bytes.h"
 #include "replication/causal/state.h"
 
@@ -19,27 +20,46 @@ namespace kindred {
 /// client cannot set it, because a time in the past deletes the field instead of being stored.
 inline constexpr uint64_t kRetiredFieldMs = 2;
 
-/// Determines the TTL of one field from its versions and TTL records, in any order.
+/// Determines the TTL of one field from its versions, TTL records and counter records, in any
+/// order.
 class ResolvedField {
  public:
-  void add(const Sibling& sibling);
+  ResolvedField() = default;
+  /// With this constructor, counter() is never null.
+  ResolvedField(uint8_t type, std::string_view name) : counter_(std::in_place, type, name) {}
+
+  /// `has_expired` says whether the key's TTL has expired the sibling.
+  void add(const Sibling& sibling, bool has_expired = false);
 
   /// Returns the TTL that is in effect, or nullopt if there is no record or the field was
-  /// overwritten since. It applies to all of the field's concurrent versions.
+  /// overwritten since. It applies to all of the field's concurrent versions, whereas
+  /// increments have their own TTLs.
   [[nodiscard]] std::optional<FieldTtl> ttl() const;
   /// Returns the expiry time, or 0 for none. Records whose field is gone count as retired.
   [[nodiscard]] uint64_t expire_at_ms() const;
-  bool has_versions() const { return newest_version_ != 0; }
+  /// Returns the most recently set TTL of the versions and increments that have not expired.
+  [[nodiscard]] CounterTtl current_ttl(uint64_t now_ms) const;
+  bool has_versions() const { return newest_version_ != 0 || increments_end_ms() != kLongAgoMs; }
   bool is_alive(uint64_t now_ms) const {
     return has_versions() && (expire_at_ms() == 0 || expire_at_ms() > now_ms);
   }
   /// Returns the dot of the record that wins.
   const Dot& record() const { return record_; }
+  /// Returns the combined records, even if they no longer apply.
+  const FieldTtl& recorded() const { return ttl_; }
+  const Counter* counter() const { return counter_ ? &*counter_ : nullptr; }
+  /// Returns the TTL of the ordinary versions.
+  [[nodiscard]] CounterTtl version_ttl() const;
 
  private:
+  void add_version(const Sibling& sibling);
+  /// Returns when the last increment expires, which is kLongAgoMs if there is none.
+  uint64_t increments_end_ms() const;
+
   Stamp newest_version_ = 0;
   FieldTtl ttl_;
   Dot record_;
+  std::optional<Counter> counter_;
 };
 
 /// Resolves each field of a state that has a TTL record, in O(N log N). The names point into the

@@ -6,17 +6,16 @@
 #include <string>
 #include <utility>
 
+#include "replication/causal/counter.h"
 #include "replication/causal/element_bytes.h"
 #include "replication/causal/field_ttl.h"
+#include "replication/causal/marker_scope.h"
 
 namespace kindred {
 
 namespace {
 
 __extension__ using Wide = unsigned __int128;
-
-/// The expiry time of siblings that clients never see.
-constexpr uint64_t kLongAgoMs = 1;
 
 /// Mixes two words into a hash by XORing the halves of their product, as wyhash does (Wang Yi,
 /// 2019). Speed matters because every write hashes its key's state twice.
@@ -84,6 +83,18 @@ bool includes_ttl_changes(const State& held, const State& incoming) {
   });
 }
 
+constexpr auto kMayHideIncrements = [](const Sibling& record) {
+  return record.type == kTypeCounter ||
+         decode_counter_record(record).kind != CounterRecord::kIncrements;
+};
+
+/// Returns the time that a list has for this dot, or `otherwise`.
+uint64_t time_of_dot(const std::vector<std::pair<Dot, uint64_t>>& times, const Dot& dot,
+                     uint64_t otherwise) {
+  const auto found = std::ranges::lower_bound(times, dot, {}, &std::pair<Dot, uint64_t>::first);
+  return found != times.end() && found->first == dot ? found->second : otherwise;
+}
+
 }  // namespace
 
 const Sibling* State::find(const Dot& dot) const {
@@ -108,10 +119,22 @@ const Sibling* chunk_header(const State& state) {
 
 void ExpiryTimes::find_expiry_markers(const State& state) {
   has_chunk_header_ = chunk_header(state) != nullptr;
+  bool may_hide_records = false;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type != kTypeExpiryMarker) {
       has_field_ttls_ |=
           sibling.type == kTypeHash && (sibling.expire_at_ms != 0 || is_ttl_record(sibling));
+      if (is_counter_record(sibling)) [[unlikely]] {
+        has_counters_ = true;
+        may_hide_records |= kMayHideIncrements(sibling);
+      }
+      continue;
+    }
+    if (has_scope(sibling) && !scoped_ && std::ranges::count_if(state.siblings, has_scope) > 1) {
+      scoped_ = std::make_shared<const ScopedMarkers>(state);
+    }
+    if (is_overruled(sibling)) {
+      overruled_expiry_ms_ = earlier_expiry(overruled_expiry_ms_, sibling.expire_at_ms);
       continue;
     }
     // Each EXPIRE on a collection is stored as a marker. It replaces the earlier ones, except those
@@ -132,6 +155,26 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
   if (has_field_ttls_) {
     find_field_expiries(state);
   }
+  if (may_hide_records) {
+    find_counter_expiries(state);
+  }
+}
+
+bool ExpiryTimes::is_overruled(const Sibling& marker) const {
+  return scoped_ && scoped_->is_overruled(marker);
+}
+
+/// In a hash, the TTLs of increments are field TTLs, which find_field_expiries() considers.
+void ExpiryTimes::find_counter_expiries(const State& state) {
+  const bool is_string = has_string_counter(state);
+  for (const auto& [name, counter] : counters_of(state, kMayHideIncrements)) {
+    for (const auto& [dot, end_ms] : counter.ends_of_records()) {
+      if (!dot.is_zero() && (is_string || end_ms == kLongAgoMs)) {
+        counter_expiries_.emplace_back(dot, end_ms);
+      }
+    }
+  }
+  std::ranges::sort(counter_expiries_);
 }
 
 void ExpiryTimes::find_field_expiries(const State& state) {
@@ -156,10 +199,7 @@ uint64_t ExpiryTimes::field_expiry_ms(const Sibling& sibling) const {
   if (!has_field_ttls_ || sibling.type != kTypeHash) {
     return 0;
   }
-  const auto found =
-      std::ranges::lower_bound(field_expiries_, sibling.dot, {}, &std::pair<Dot, uint64_t>::first);
-  const bool is_listed = found != field_expiries_.end() && found->first == sibling.dot;
-  const uint64_t at_ms = is_listed ? found->second : sibling.expire_at_ms;
+  const uint64_t at_ms = time_of_dot(field_expiries_, sibling.dot, sibling.expire_at_ms);
   return at_ms != kRetiredFieldMs && is_ttl_record(sibling) ? kLongAgoMs : at_ms;
 }
 
@@ -174,11 +214,18 @@ void strip_values(State& state) {
     if (sibling.type == kTypeHash) {
       sibling.expire_at_ms = expiry.field_expiry_ms(sibling);
     }
-    sibling.value = Value();
+    if (sibling.type == kTypeExpiryMarker || is_counter_record(sibling)) {
+      sibling.value.own();
+    } else {
+      sibling.value = Value();
+    }
   }
 }
 
 uint64_t ExpiryTimes::next_expiry_ms(uint64_t now_ms) const {
+  if (overruled_expiry_ms_ != 0) {
+    return scoped_->next_expiry_ms(now_ms);
+  }
   return markers_.empty() || markers_.back() <= now_ms ? 0 : markers_.back();
 }
 
@@ -198,15 +245,27 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
     // A string expires as a whole, even if a chunk was written after the expiry time.
     return !has_chunk_header_ ? kLongAgoMs : markers_.empty() ? 0 : markers_.front();
   }
-  if (sibling.dot.is_zero()) {
-    return 0;  // The current command is adding this element, so it cannot have expired.
+  if (has_counters_ && is_counter_record(sibling)) [[unlikely]] {
+    return is_counter_reset(sibling)
+               ? kLongAgoMs
+               : earlier_expiry(marker_expiry_ms(sibling),
+                                time_of_dot(counter_expiries_, sibling.dot, 0));
   }
+  return marker_expiry_ms(sibling);
+}
+
+uint64_t ExpiryTimes::marker_expiry_ms(const Sibling& element) const {
+  // What the current command is adding has no dot, and cannot have expired.
+  if (element.dot.is_zero() || element.type == kTypeCounter) {
+    return 0;
+  }
+  const uint64_t overruled_ms = overruled_expiry_ms_ != 0 ? scoped_->expiry_ms(element) : 0;
   for (const uint64_t end_ms : markers_) {
-    if (stamp_unix_ms(sibling.dot.stamp) < end_ms) {
-      return end_ms;
+    if (stamp_unix_ms(element.dot.stamp) < end_ms) {
+      return earlier_expiry(end_ms, overruled_ms);
     }
   }
-  return 0;
+  return overruled_ms;
 }
 
 bool State::is_newer_than(Stamp stamp) const {
@@ -250,14 +309,19 @@ void resolve_key_conflicts(State& state) {
   }
   const bool has_header = chunk_header(state) != nullptr;
   const auto competes = [has_header](const Sibling& sibling) {
-    return sibling.is_register && sibling.type != kTypeExpiryMarker && sibling.type != kTypeLost &&
-           (sibling.type != kTypeChunk || has_header);
+    return sibling.type == kTypeCounter ||
+           (sibling.is_register && sibling.type != kTypeExpiryMarker && sibling.type != kTypeLost &&
+            (sibling.type != kTypeChunk || has_header));
+  };
+  const auto type_of = [](const Sibling& sibling) {
+    return sibling.type == kTypeCounter ? kTypeString : sibling.type;
   };
   const auto newest_type = [&] {
-    const auto newest = std::find_if(
-        state.siblings.rbegin(), state.siblings.rend(),
-        [&](const Sibling& sibling) { return competes(sibling) && !is_ttl_record(sibling); });
-    return newest != state.siblings.rend() ? newest->type : kTypeExpiryMarker;
+    const auto newest =
+        std::find_if(state.siblings.rbegin(), state.siblings.rend(), [&](const Sibling& sibling) {
+          return competes(sibling) && !is_ttl_record(sibling) && !is_counter_reset(sibling);
+        });
+    return newest != state.siblings.rend() ? type_of(*newest) : kTypeExpiryMarker;
   };
   const uint8_t known_type = newest_type();
   if (known_type == kTypeExpiryMarker) {
@@ -272,7 +336,7 @@ void resolve_key_conflicts(State& state) {
   bool has_older_element = false;
   erase_siblings(state, [&](const Sibling& sibling) {
     const bool is_dropped = dropped_by_floor(sibling, state.floor) ||
-                            (competes(sibling) && sibling.type != type) ||
+                            (competes(sibling) && type_of(sibling) != type) ||
                             (has_older_element && is_end_marker(sibling));
     has_older_element |= !is_dropped && sibling.type == type && type != kTypeChunk;
     return is_dropped;
@@ -404,7 +468,10 @@ bool apply_flush(State& state, Stamp flush_stamp) {
     return true;
   }
   const size_t before = state.siblings.size();
-  erase_siblings(state, [&](const Sibling& sibling) { return sibling.dot.stamp <= flush_stamp; });
+  erase_siblings(state, [&](const Sibling& sibling) {
+    return (is_counter_record(sibling) ? first_write_of(sibling) : sibling.dot.stamp) <=
+           flush_stamp;
+  });
   return state.siblings.size() != before;
 }
 

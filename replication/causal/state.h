@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <utility>
 #include <vector>
@@ -26,16 +27,19 @@ inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
 /// A part of a large string (docs/design/types.md).
 inline constexpr uint8_t kTypeChunk = 7;
+/// A record of a mergeable counter that is a string (counter.h).
+inline constexpr uint8_t kTypeCounter = 8;
 /// A version without a value that stands for data of which no readable copy is left. Commands
 /// on the key fail until it is overwritten or deleted (docs/design/storage.md).
 inline constexpr uint8_t kTypeLost = 0xfc;
 /// The stored description of a large collection's pages (see StoredCollection). It never leaves its
 /// node.
 inline constexpr uint8_t kTypeHead = 0xfe;
-/// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
+/// An expiry marker: a sibling whose `expire_at_ms` is the expiry time of the
 /// collection. A marker cancels the older ones that were to expire after its Sibling::ttl_set_at().
 /// Where writes merge, a TTL change sets that to the last expiry that it has seen pass, and PERSIST
-/// and DEL write a marker without an expiry time.
+/// and DEL write a marker without an expiry time. In a keyspace with mergeable counters, the value
+/// of a marker is a MarkerScope.
 inline constexpr uint8_t kTypeExpiryMarker = 0xff;
 
 /// One version of a key, or one element of a collection. The content for a given dot never changes,
@@ -135,6 +139,15 @@ constexpr uint64_t earlier_expiry(uint64_t a_ms, uint64_t b_ms) {
   return a_ms == 0 || b_ms == 0 ? std::max(a_ms, b_ms) : std::min(a_ms, b_ms);
 }
 
+constexpr uint64_t later_expiry(uint64_t a_ms, uint64_t b_ms) {
+  return a_ms == 0 || b_ms == 0 ? 0 : std::max(a_ms, b_ms);
+}
+
+/// An expiry time that has always passed.
+inline constexpr uint64_t kLongAgoMs = 1;
+
+class ScopedMarkers;
+
 /// Computes when each version or element of a key expires. A string carries its own expiry time. A
 /// collection's expiry time is stored in a separate marker (`kTypeExpiryMarker`) and applies to the
 /// elements written before that time. Elements written afterwards belong to a recreated key.
@@ -165,6 +178,16 @@ class ExpiryTimes {
   /// this, because a hash whose fields expire is not a key with a TTL.
   uint64_t removal_time_ms(const Sibling& sibling) const;
   bool has_field_ttls() const { return has_field_ttls_; }
+  bool has_counters() const { return has_counters_; }
+  /// Returns whether a marker has expired the element, whatever else may hide it.
+  bool has_expired_with_key(const Sibling& element, uint64_t now_ms) const {
+    const uint64_t at_ms = marker_expiry_ms(element);
+    return at_ms != 0 && at_ms <= now_ms;
+  }
+  /// See ScopedMarkers::is_overruled().
+  bool is_overruled(const Sibling& marker) const;
+  /// Returns the earliest expiry time of an overruled marker, or 0 if there is none.
+  uint64_t overruled_expiry_ms() const { return overruled_expiry_ms_; }
   /// Returns the earliest expiry time of a field that is not retired, or 0 if there is none.
   uint64_t next_field_expiry_ms() const { return next_field_expiry_ms_; }
   bool has_retired_fields() const { return has_retired_fields_; }
@@ -185,13 +208,20 @@ class ExpiryTimes {
 
  private:
   void find_expiry_markers(const State& state);
+  void find_counter_expiries(const State& state);
   void find_field_expiries(const State& state);
   uint64_t element_expiry_time_ms(const Sibling& sibling) const;
+  uint64_t marker_expiry_ms(const Sibling& element) const;
+
+  using TimesByDot = std::vector<std::pair<Dot, uint64_t>>;  // Sorted by dot.
 
   /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
   boost::container::small_vector<uint64_t, 1> markers_;
-  /// The expiry times that follow from TTL records, sorted by dot.
-  std::vector<std::pair<Dot, uint64_t>> field_expiries_;
+  TimesByDot field_expiries_;                    // The expiry times that follow from TTL records.
+  TimesByDot counter_expiries_;                  // When the last increment of each record expires.
+  std::shared_ptr<const ScopedMarkers> scoped_;  // Null unless several markers have a scope.
+  uint64_t overruled_expiry_ms_ = 0;
+  bool has_counters_ = false;
   uint64_t next_field_expiry_ms_ = 0;
   bool has_field_ttls_ = false;
   bool has_retired_fields_ = false;
@@ -199,7 +229,8 @@ class ExpiryTimes {
 };
 
 /// Removes all values, for readers that need only metadata. The expiry times of hash fields follow
-/// from the values, so they move to Sibling::expire_at_ms. Never store the result.
+/// from the values, so they move to Sibling::expire_at_ms. Markers and counter records keep and own
+/// their values. Never store the result.
 void strip_values(State& state);
 
 /// Returns true for the marker that the deletion of a sloppy collection leaves.
@@ -253,7 +284,8 @@ using Digest = uint64_t;
 bool prune(State& state, std::span<const ActorId> in_use);
 
 /// Applies a FLUSHDB or FLUSHALL by removing the siblings with timestamps up to `flush_stamp`.
-/// Resets the entire state if nothing in it is newer. Returns true if the state changed.
+/// A counter record goes as well if its sum includes any from before the flush. Resets the
+/// entire state if nothing in it is newer. Returns true if the state changed.
 bool apply_flush(State& state, Stamp flush_stamp);
 
 /// Returns the total size of the values of all siblings.

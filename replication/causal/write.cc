@@ -26,6 +26,18 @@ void insert_sibling(State& state, const NewVersion& version, bool is_register) {
   sibling.is_register = is_register;
 }
 
+/// The records of a counter stay, because the caller has already replaced them by a reset.
+void erase_versions(State& state, auto predicate) {
+  erase_siblings(state, [&predicate](const Sibling& sibling) {
+    return sibling.type != kTypeCounter && predicate(sibling);
+  });
+}
+
+void erase_versions(State& state) {
+  has_elements(state) ? erase_versions(state, [](const Sibling&) { return true; })
+                      : state.siblings.clear();
+}
+
 void record_write(State& state, const Dot& dot, const Dot& floor, const NewVersion* version,
                   bool is_register) {
   state.context.raise(dot.actor, dot.stamp);
@@ -104,26 +116,26 @@ ClientContext context_of_put(const ClientContext& given, const State& written, c
 
 void apply_put(State& state, const ClientContext& context, const Dot& dot,
                const NewVersion* version) {
-  erase_siblings(
+  erase_versions(
       state, [&context](const Sibling& sibling) { return context.covered.covers(sibling.dot); });
   state.context.join(context.covered);
   record_write(state, dot, context.floor, version, /*is_register=*/false);
 }
 
 void apply_register(State& state, const Dot& dot, const NewVersion* version) {
-  state.siblings.clear();
+  erase_versions(state);
   record_write(state, dot, /*floor=*/dot, version, /*is_register=*/true);
 }
 
 void apply_eviction(State& state, const Dot& dot) {
   const Dot floor{state.highest_stamp(), kEvictionActor};
-  state.siblings.clear();
+  erase_versions(state);
   record_write(state, dot, floor, /*version=*/nullptr, /*is_register=*/true);
 }
 
 void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version) {
-  erase_siblings(state,
+  erase_versions(state,
                  [&first_try](const Sibling& sibling) { return first_try.covers(sibling.dot); });
   record_write(state, dot, /*floor=*/dot, version, /*is_register=*/true);
 }

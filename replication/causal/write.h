@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "replication/causal/element_bytes.h"
 #include "replication/causal/state.h"
 
 namespace kindred {
@@ -89,7 +90,8 @@ constexpr bool is_floor_of_expiry(const Dot& floor) {
 inline constexpr ActorId kEvictionActor = ~ActorId{0} - 1;
 /// Returns true for a tombstone whose key was evicted after its last SET, if any.
 inline bool is_evicted(const State& state) {
-  return state.siblings.empty() && state.floor.actor == kEvictionActor;
+  return state.floor.actor == kEvictionActor &&
+         std::ranges::all_of(state.siblings, is_counter_reset);
 }
 /// Applies an eviction as the write `dot`. It removes all versions, and also discards older ones
 /// that arrive later. Unlike DEL, it spares any SET that is newer than the removed versions.

@@ -23,6 +23,9 @@ struct Footprint {
   /// True for a transaction on one key that runs at a replica in the client's site, not at the
   /// leader.
   bool is_local = false;
+  /// True for a script or transaction on one key whose counters merge. It may make only mergeable
+  /// writes, and needs no leader.
+  bool only_merges = false;
   /// The number of keys in each group.
   boost::container::small_flat_map<uint16_t, size_t, 4> groups;
 

@@ -41,6 +41,12 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   if (!core_.topology.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
+  if (is_write(operation.kind) && !origin.forwarded() &&
+      merges_counters(core_.topology.keyspace_of(operation.key.key))) {
+    if (const std::optional<Operation> write = types::as_counter_write(operation)) {
+      return submit(origin, *write, now);
+    }
+  }
   if (core_.draining || parts_.requests.size() >= core_.config.operations_max) {
     ++core_.metrics.overload_refusals;
     if (core_.draining && origin.forwarded()) {

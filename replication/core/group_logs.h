@@ -9,13 +9,6 @@
 
 namespace kindred::core {
 
-/// Returns the writer id (actor) that a replica uses for log entries while it is leader. It must
-/// differ from the id used for SETs. A version vector implies that all earlier writes of an actor
-/// are known, so with a shared id, a SET would make unapplied log entries look already overwritten.
-inline ActorId log_actor_of(ActorId replica_actor) {
-  return replica_actor ^ ~kActorNodeBits;
-}
-
 /// The interface through which quorum reads, plain writes and repairs consult the log groups'
 /// replicated logs (docs/design/leader.md). All calls are made on the shard's thread.
 class GroupLogs {

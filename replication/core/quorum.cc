@@ -185,7 +185,8 @@ QuorumDefaults with_keyspace(QuorumDefaults quorum, const Keyspace* keyspace) {
   if (keyspace != nullptr && keyspace->sloppy.has_value()) {
     quorum.sloppy =
         *keyspace->sloppy ? SloppyQuorum::kYes : std::min(quorum.sloppy, SloppyQuorum::kVersioned);
-  } else if (quorum.scope == QuorumScope::kLocal && quorum.sloppy != SloppyQuorum::kNo) {
+  } else if (merges_counters(keyspace) ||
+             (quorum.scope == QuorumScope::kLocal && quorum.sloppy != SloppyQuorum::kNo)) {
     quorum.sloppy = SloppyQuorum::kYes;
   }
   return quorum;

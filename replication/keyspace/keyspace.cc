@@ -162,7 +162,8 @@ QuorumRange write_range(const Keyspaces& keyspaces, uint8_t configured) {
 
 bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   const auto is_usual = [](const Keyspace& one) {
-    return one.read == 0 && one.write == 0 && one.has_registers && !one.scope && !one.sloppy;
+    return one.read == 0 && one.write == 0 && one.has_registers && !one.scope && !one.sloppy &&
+           !one.merges_counters;
   };
   if (std::ranges::all_of(a, is_usual) && std::ranges::all_of(b, is_usual)) {
     return false;
@@ -172,7 +173,7 @@ bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   return !std::ranges::equal(a, b, [](const Keyspace& one, const Keyspace& other) {
     return one.pattern == other.pattern && one.read == other.read && one.write == other.write &&
            one.has_registers == other.has_registers && one.scope == other.scope &&
-           one.sloppy == other.sloppy;
+           one.sloppy == other.sloppy && one.merges_counters == other.merges_counters;
   });
 }
 

@@ -70,9 +70,16 @@ struct Keyspace {
   std::optional<bool> evict = std::nullopt;
   /// Whether Redis commands use sloppy quorums. If unset, the scope and `sloppy-quorum` decide.
   std::optional<bool> sloppy = std::nullopt;
+  /// Whether increments are mergeable writes (docs/design/counters.md). It implies `sloppy`.
+  bool merges_counters = false;
 
   friend bool operator==(const Keyspace&, const Keyspace&) = default;
 };
+
+/// `keyspace` may be null.
+inline bool merges_counters(const Keyspace* keyspace) {
+  return keyspace != nullptr && keyspace->merges_counters;
+}
 
 /// The last-write-wins resolver: reads return the newest version.
 inline constexpr std::string_view kResolverLww = "lww";

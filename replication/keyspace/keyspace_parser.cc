@@ -68,6 +68,10 @@ Result<> set_option(const std::string& option, std::string_view value, Keyspace*
     setting = word == "on";
     return must_be(word == "on" || word == "off", "on or off");
   }
+  if (option == "counters") {
+    keyspace->merges_counters = word == "merge";
+    return must_be(word == "merge" || word == "exact", "exact or merge");
+  }
   if (option == "resolver") {
     keyspace->resolver = word;
     return must_be(is_resolver_name(word), "a resolver's name");
@@ -92,7 +96,7 @@ Result<> set_option(const std::string& option, std::string_view value, Keyspace*
   return make_error(
       "'" + option +
       "' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-      "quorum-scope, leader-datacenter, evict, sloppy");
+      "quorum-scope, leader-datacenter, evict, sloppy, counters");
 }
 
 }  // namespace
@@ -118,6 +122,9 @@ Result<Keyspace> parse_keyspace(std::span<const std::string_view> words, uint32_
     }
     KINDRED_TRY(set_option(option, words[i + 1], &parsed));
     given.push_back(option);
+  }
+  if (parsed.merges_counters && (parsed.sloppy == false || !parsed.has_registers)) {
+    return make_error("counters merge cannot be combined with sloppy off or registers off");
   }
   const uint32_t factor = parsed.replicas != 0 ? parsed.replicas : replicas;
   for (const auto& [name, quorum] : {std::pair("r", parsed.read), {"w", parsed.write}}) {
@@ -159,6 +166,9 @@ std::string keyspace_text(const Keyspace& keyspace) {
   }
   if (keyspace.sloppy.has_value()) {
     text += *keyspace.sloppy ? " sloppy on" : " sloppy off";
+  }
+  if (keyspace.merges_counters) {
+    text += " counters merge";
   }
   if (keyspace.together) {
     text += " together " + std::to_string(*keyspace.together);

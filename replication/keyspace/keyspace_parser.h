@@ -11,8 +11,9 @@ namespace kindred {
 
 /// Parses the arguments of KEYSPACE SET or the `keyspace` directive: a pattern followed by any of
 /// `n N`, `r N`, `w N`, `registers on|off`, `resolver NAME`, `ttl MS`, `together PARTS`,
-/// `quorum-scope global|local`, `leader-datacenter NAME` and `evict on|off`. Options are
-/// case-insensitive and may appear once. `replicas` is the default N.
+/// `quorum-scope global|local`, `leader-datacenter NAME`, `evict on|off`, `sloppy on|off` and
+/// `counters exact|merge`. Options are case-insensitive and may appear once. `replicas` is the
+/// default N.
 Result<Keyspace> parse_keyspace(std::span<const std::string_view> words, uint32_t replicas,
                                 DatabaseId database = 0);
 /// Formats a keyspace in the syntax of parse_keyspace(), omitting default values.

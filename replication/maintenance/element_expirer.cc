@@ -85,6 +85,11 @@ void ElementExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeySta
   if (!ok || (is_migrating && is_migrating(key))) {
     return finish(key.hash, now.cluster_ms + kFieldRetryMs);
   }
+  if (has_string_counter(held.state)) {
+    return has_increments_without_ttl(held.state, now.cluster_ms)
+               ? submit(attempts_.at(key.hash), now, Modification::kTidyCounters)
+               : finish(key.hash, 0);
+  }
   const core::KeyStats stats = held.stats();
   const bool has_key_expired =
       stats.expiry_time_ms > kRetiredFieldMs && stats.expiry_time_ms <= now.cluster_ms;
@@ -191,20 +196,28 @@ void ElementExpirer::raise_floor(bool ok, const KeyRef& key, const core::LocalKe
   const uint64_t expiry_ms = ok ? held.purgeable_expiry_ms(attempt.until_ms) : 0;
   if (expiry_ms != 0 && attempt.may_remove && core_.replicas.serves(key.partition) &&
       core_.replicas.at(key.partition).actor == attempt.actor) {
-    State raised;
-    raised.floor = floor_of_expiry(expiry_ms);
+    const auto purged = [expiry_ms](const core::LocalKeyState& current) {
+      // If live counters still depend on expired records, the key's next write detaches them.
+      if ((current.large == nullptr || current.large->has_counters()) &&
+          !types::detach_counters(current.full_state(), expiry_ms).added.empty()) {
+        return current;
+      }
+      State raised;
+      raised.floor = floor_of_expiry(expiry_ms);
+      return current.merged_with(raised);
+    };
     static_cast<void>(
-        core_.updates.merge(key, held, {raised}, {.durability = core_.config.durability}, now));
+        core_.updates.update(key, held, purged, {.durability = core_.config.durability}, now));
   }
   // Fields may have become due meanwhile.
   attempt.may_remove = false;
   core_.loads.load_one(key, now, std::bind_front(&ElementExpirer::examine, this));
 }
 
-void ElementExpirer::submit(const Attempt& attempt, Now now) {
+void ElementExpirer::submit(const Attempt& attempt, Now now, Modification change) {
   Operation removal;
   removal.kind = OpKind::kModify;
-  removal.modification = Modification::kRemoveExpiredFields;
+  removal.modification = change;
   removal.key = core_.topology.with_partition(attempt.key.ref());
   removal.expired_by_ms = attempt.until_ms;
   removal.flags = attempt.may_remove ? OpFlags{0} : op_flag::kOnlyRetire;

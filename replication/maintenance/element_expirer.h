@@ -17,7 +17,8 @@ namespace kindred::maintenance {
 ///
 /// Hash fields are removed by a write at the partition's leader, so that each expiry is reported in
 /// ReplicaNotifications at most once. A collection that is written with local quorums must not
-/// depend on the leader, so its replica purges the expired elements by raising its own floor.
+/// depend on the leader, so its replica purges the expired elements by raising its own floor. The
+/// class also has the leader repeat the TTL of a string counter for increments that it has missed.
 class ElementExpirer {
  public:
   /// The arguments must outlive the object.
@@ -48,7 +49,8 @@ class ElementExpirer {
   void on_fetched(uint64_t key_hash, const replica::CaughtUp& result, Now now);
   bool start_purge(const KeyRef& key, const core::LocalKeyState& held, Now now);
   void raise_floor(bool ok, const KeyRef& key, const core::LocalKeyState& held, Now now);
-  void submit(const Attempt& attempt, Now now);
+  void submit(const Attempt& attempt, Now now,
+              Modification change = Modification::kRemoveExpiredFields);
   void on_reply(uint64_t key_hash, atomic::Forwarder::Result result, const ExecuteReply* reply,
                 Now now);
   /// Ends the attempt, and examines the key again at `next_ms` unless that is 0.

@@ -19,6 +19,7 @@ constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kCacheItemBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
+constexpr uint64_t kShareWithinUs = 30'000'000;  // Large collections may have to be reconciled.
 constexpr uint64_t kResendCommitUs = timing::kBackgroundResendUs;
 constexpr uint64_t kIdleMsMax = 24ULL * 3600 * 1000;
 
@@ -31,6 +32,12 @@ constexpr uint64_t kCacheCycleUs = 3'000'000;
 // for each interval that has passed since the partition's last scan.
 constexpr uint64_t kScannedPerReaped = 5;
 constexpr uint64_t kUsPerScannedRecord = 10'000;
+
+/// A small key that clients no longer see is left until it is reaped as a whole.
+bool needs_fold(const core::VisitedKey& key, Now now) {
+  return key.stats().needs_folding &&
+         (key.entry.file != 0 || key.state.has_live_sibling(now.cluster_ms));
+}
 
 }  // namespace
 
@@ -83,8 +90,9 @@ bool Reaper::is_due(uint16_t partition, Now now) {
     const bool is_paused = !is_cache() && now.mono_us < pass.paused_until_us;
     // A cache creates tombstones behind the scan all the time, and `dead_left` includes them.
     const uint64_t known_dead = is_cache() ? pass.in_grace : pass.dead_left;
-    const bool idles =
-        now.mono_us < pass.idles_until_us && replica.count.dead(now.cluster_ms) == known_dead;
+    const bool idles = now.mono_us < pass.idles_until_us &&
+                       replica.count.dead(now.cluster_ms) == known_dead &&
+                       replica.count.crowded() <= pass.crowded_left;
     if (is_paused || idles) {
       return false;
     }
@@ -141,6 +149,7 @@ void Reaper::advance(ActiveRound& batch, Now now) {
 /// vote showed that it has the deletions, and it learns of the commit from the next message about
 /// the partition.
 void Reaper::stop_waiting(ActiveRound& batch, NodeId node, Now now) {
+  batch.folds.clear();
   batch.phase == Phase::kAnnouncing ? finish_round(batch, now) : give_up(batch, node);
 }
 
@@ -233,7 +242,13 @@ void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now no
     if (is_full(batch)) {
       return false;
     }
-    if (std::optional<Item> item = reap_candidate(key, now); item) {
+    std::optional<Item> item = reap_candidate(key, now);
+    if ((!item || !item->is_drop) && needs_fold(key, now)) {
+      passes_[batch.partition].next_due_ms = 0;  // A later scan removes the resets of the fold.
+      if (folder_.has_room()) {
+        batch.folds.push_back({KeyHolder(key.entry.key), key.state.context});
+      }
+    } else if (item) {
       batch.item_bytes += item->bytes;
       batch.items.push_back(std::move(*item));
     }
@@ -243,13 +258,38 @@ void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now no
   if (!batch.is_last && !is_full(batch)) {
     return;  // The next tick continues the scan.
   }
+  if (!batch.folds.empty()) {
+    return share_counters(batch, now);
+  }
   if (batch.items.empty()) {
     return finish_round(batch, now);
   }
   prepare(batch, now);
 }
 
+void Reaper::share_counters(ActiveRound& batch, Now now) {
+  // A round fails if the replicas agree on none of its items, as they never do on a busy key.
+  std::erase_if(batch.items, [](const Item& item) { return !item.is_drop; });
+  batch.phase = Phase::kSharing;
+  batch.request = core::counted_id(core_.config.shard_index, core::IdKind::kReap, ++counter_);
+  batch.deadline_us = now.mono_us + kShareWithinUs;
+  batch.shared_ms = now.cluster_ms - core_.config.request_timeout_ms - core_.config.clock_error_ms;
+  const std::vector<CounterFolder::Candidate> keys = batch.folds;
+  folder_.share(keys, now, [this, &batch, request = batch.request](bool ok, Now later) {
+    if (batch.request != request) {
+      return;
+    }
+    if (!ok || !is_round_current(batch)) {
+      return give_up(batch, core_.self);
+    }
+    prepare(batch, later);
+  });
+}
+
 bool Reaper::is_full(const ActiveRound& batch) const {
+  if (batch.folds.size() >= kItemsMax) {
+    return true;
+  }
   return is_cache() ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kCacheItemBytesMax
                     : batch.items.size() >= kItemsMax;
 }
@@ -373,6 +413,9 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
   }
   core_.round_marks.observe_commit(batch.partition, reply.rounds.committed);
   if (batch.phase == Phase::kAnnouncing) {
+    if (reply.status != RoundStatus::kOk) {
+      batch.folds.clear();
+    }
     if (batch.waiting.empty()) {
       finish_round(batch, now);
     }
@@ -398,7 +441,7 @@ void Reaper::take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply)
     item.is_agreed = item.is_agreed && reply.agreed[i] != '\0';
   }
   batch.in_use.insert(std::ranges::upper_bound(batch.in_use, reply.actor), reply.actor);
-  if (std::ranges::none_of(batch.items, &Item::is_agreed)) {
+  if (!batch.items.empty() && std::ranges::none_of(batch.items, &Item::is_agreed)) {
     give_up(batch, from);  // The replicas differ, so anti-entropy must run first.
   }
 }
@@ -434,6 +477,7 @@ void Reaper::phase_done(ActiveRound& batch, Now now) {
     case Phase::kAnnouncing:  // on_reply() ends this phase itself.
     case Phase::kIdle:
     case Phase::kScanning:
+    case Phase::kSharing:
       return;
   }
 }
@@ -464,8 +508,12 @@ void Reaper::finish_round(ActiveRound& batch, Now now) {
     pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
     pass.scanned_us = now.mono_us;
     pass.dead_left = core_.replicas.at(batch.partition).count.dead(now.cluster_ms);
+    pass.crowded_left = core_.replicas.at(batch.partition).count.crowded();
   } else {
     due_.push_back(batch.partition);
+  }
+  for (const CounterFolder::Candidate& key : batch.folds) {
+    folder_.fold(key, batch.in_use, batch.shared_ms, now);
   }
   batch = ActiveRound{};
 }

@@ -10,6 +10,7 @@
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/partition_scanner.h"
+#include "replication/maintenance/counter_folder.h"
 #include "replication/maintenance/round_voter.h"
 
 namespace kindred::maintenance {
@@ -22,11 +23,12 @@ namespace kindred::maintenance {
 ///
 /// In each round, the coordinator scans for candidates, the replicas vote on them, all members
 /// confirm that they hold no hints for the partition, and the coordinator commits and announces the
-/// result. See docs/design/repair.md.
+/// result. See docs/design/repair.md. The rounds also serve the CounterFolder.
 class Reaper {
  public:
-  explicit Reaper(core::ShardCore& core)
+  Reaper(core::ShardCore& core, atomic::Leadership& leadership, replica::KeySync& key_sync)
       : core_(core),
+        folder_(core, leadership, key_sync),
         voter_(core,
                [this](const RoundReply& reply, Now now) { on_reply(core_.self, reply, now); }),
         counter_(core.config.id_seed) {}
@@ -48,6 +50,7 @@ class Reaper {
   enum class Phase : uint8_t {
     kIdle,
     kScanning,
+    kSharing,
     kPreparing,
     kBlockingHints,
     kCommitting,
@@ -74,6 +77,8 @@ class Reaper {
     bool is_last = false;  // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
     uint64_t item_bytes = 0;
+    std::vector<CounterFolder::Candidate> folds;
+    uint64_t shared_ms = 0;  // When the sharing of `folds` began.
     std::vector<ActorId> in_use;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
     uint64_t request = 0;         // The id of the outstanding request, or 0.
@@ -96,6 +101,7 @@ class Reaper {
   void read_page(ActiveRound& batch, Now now);
   void take_page(ActiveRound& batch, const core::ScannedPage& page, Now now);
   std::optional<Item> reap_candidate(const core::VisitedKey& key, Now now);
+  void share_counters(ActiveRound& batch, Now now);
   void prepare(ActiveRound& batch, Now now);
   void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
   void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);
@@ -106,6 +112,7 @@ class Reaper {
   void finish_round(ActiveRound& batch, Now now);
 
   core::ShardCore& core_;
+  CounterFolder folder_;
   RoundVoter voter_;
   /// The request id counter. It starts at a different value after each restart, so that replies to
   /// an earlier process match no request.
@@ -119,9 +126,10 @@ class Reaper {
     /// The earliest time at which a scanned key's grace period ends, so that it can be removed.
     uint64_t next_due_ms = UINT64_MAX;
     uint64_t paused_until_us = 0;  // No scan starts before this time.
-    /// No scan starts before this time unless the number of deleted and expired keys changes.
+    /// No scan starts before this time unless the number of dead or crowded keys changes.
     uint64_t idles_until_us = 0;
     uint64_t dead_left = 0;  // The number of deleted and expired keys at the end of the last scan.
+    uint64_t crowded_left = 0;
     /// The number of deleted and expired keys, but not evicted ones, that the scan had to keep.
     uint64_t in_grace = 0;
     uint64_t scanned_us = 0;  // When the last scan ended or, if it did not end, began.

@@ -126,7 +126,7 @@ RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
   task.call.items = {};
   task.actor = core_.replicas.at(call.partition).actor;
   task.in_use.assign(call.in_use.begin(), call.in_use.end());
-  std::ranges::transform(call.in_use, std::back_inserter(task.in_use), core::log_actor_of);
+  std::ranges::transform(call.in_use, std::back_inserter(task.in_use), log_actor_of);
   std::ranges::sort(task.in_use);
   task.agreed.assign(call.items.size(), '\0');
   for (const ReapItem& item : call.items) {
@@ -378,7 +378,7 @@ void RoundVoter::items_done(Task& task, Now now) {
   if (task.has_failed) {
     return end(task, RoundStatus::kFailed, now);
   }
-  if (task.agreed.find('\1') == std::string::npos) {
+  if (!task.items.empty() && task.agreed.find('\1') == std::string::npos) {
     return end(task, RoundStatus::kUnequal, now);
   }
   if (!may_still_vote(task)) {

@@ -181,6 +181,8 @@ struct RangeEntry {
   pages::FileId file = 0;
   /// The stored record, if `record` is a summary. It is never transmitted.
   std::string_view head = {};
+  /// Collection::needs_folding(), if `record` is a summary. It is never transmitted.
+  bool needs_folding = false;
 
   bool is_omitted() const { return record == kRecordOmitted; }
 };

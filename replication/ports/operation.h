@@ -118,6 +118,10 @@ enum class Modification : uint8_t {
   /// Removes some of the hash fields that expired by the operation's `expired_by_ms`. Nodes send it
   /// by themselves.
   kRemoveExpiredFields,
+  /// Folds a key's counters as the operation's value, a types::CounterFold, allows. The outcome's
+  /// value is the cursor at which to go on, if any. Without a value, it instead gives a string's
+  /// TTL to the increments that have none. Nodes send it by themselves.
+  kTidyCounters,
 };
 
 using OpFlags = uint32_t;

@@ -101,7 +101,7 @@ void fields(auto& io, Of<KeyVersion> auto& version) {
 void fields(auto& io, Of<Operation> auto& operation) {
   auto& quorum = operation.quorum;
   io.choice(operation.kind, OpKind::kWaitForReplicas);
-  io.choice(operation.modification, Modification::kRemoveExpiredFields);
+  io.choice(operation.modification, Modification::kTidyCounters);
   io(operation.tag, quorum.r, quorum.w, quorum.dw, quorum.pr, quorum.pw);
   io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms, operation.operand);
   io.varint(operation.replicas_wanted, operation.fence, operation.stamp_above,

@@ -376,7 +376,7 @@ class Shard {
   maintenance::TreeKeeper tree_keeper_{core_, scrubber_};
   maintenance::DamageRepair damage_repair_{core_, key_sync_, leadership_};
   maintenance::ReplicaEraser eraser_{core_, coordinator_};
-  maintenance::Reaper reaper_{core_};
+  maintenance::Reaper reaper_{core_, leadership_, key_sync_};
   maintenance::RoundLookup round_lookup_{core_};
   core::KeyWaits waits_;
   core::ExpiryWatch expiry_;

@@ -5,6 +5,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/base/bytes.h"
+#include "replication/types/collections/counters.h"
 
 namespace kindred::types {
 
@@ -14,6 +15,20 @@ namespace {
 class OpaqueType final : public DataType {
  public:
   explicit OpaqueType(std::string_view name) : DataType({.name = name, .is_collection = false}) {}
+};
+
+/// The records of a mergeable counter that is a string.
+class CounterType final : public DataType {
+ public:
+  CounterType()
+      : DataType({.tag = kTypeCounter,
+                  .name = "string",
+                  .is_collection = false,
+                  .appears_as_string = true}) {}
+
+  Value as_string(const State& state, uint64_t now_ms) const override {
+    return string_counter_value(state, now_ms);
+  }
 };
 
 using TypesByTag = std::array<const DataType*, 256>;
@@ -39,6 +54,11 @@ const DataType& string_type() {
   return type;
 }
 
+const DataType& counter_type() {
+  static const CounterType type;
+  return type;
+}
+
 const DataType& data_type(uint8_t tag) {
   static const TypesByTag types = index_types_by_tag();
   return *types[tag];
@@ -55,6 +75,9 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
     case Modification::kExpire:
     case Modification::kPersist:
       return LeaderlessMode::kUses;
+    case Modification::kSet:
+    case Modification::kIncrement:
+    case Modification::kIncrementByFloat:
     case Modification::kCommand:
     case Modification::kEvict:
     case Modification::kProcedure:
@@ -64,6 +87,23 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
     default:
       return LeaderlessMode::kRefused;
   }
+}
+
+std::optional<Operation> as_counter_write(const Operation& operation) {
+  const Modification change =
+      operation.kind == OpKind::kSet ? Modification::kSet : operation.modification;
+  if (operation.has_flag(op_flag::kMergeable | op_flag::kReturnOld) ||
+      (change != Modification::kSet && change != Modification::kIncrement &&
+       change != Modification::kIncrementByFloat)) {
+    return std::nullopt;
+  }
+  std::optional<Operation> write = operation;
+  write->kind = OpKind::kModify;
+  write->modification = change;
+  // Without a replica, a conditional SET would take the key for missing and overwrite it.
+  const bool is_conditional = operation.has_flag(op_flag::kIfPresent | op_flag::kIfAbsent);
+  write->flags |= op_flag::kMergeable | (is_conditional ? 0 : op_flag::kAddsFirst);
+  return write;
 }
 
 std::vector<Element> DataType::ordered_elements(const State& state, uint64_t now_ms) const {

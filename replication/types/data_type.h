@@ -163,11 +163,12 @@ const DataType& list_type();
 const DataType& hyperloglog_type();
 const DataType& stream_type();
 const DataType& chunk_type();
+const DataType& counter_type();
 
 /// All data types. A type must be listed here for data_type() to find it.
 inline constexpr std::array kDataTypes = {
-    string_type, hash_type,        set_type,    sorted_set_type,
-    list_type,   hyperloglog_type, stream_type, chunk_type,
+    string_type,      hash_type,   set_type,   sorted_set_type, list_type,
+    hyperloglog_type, stream_type, chunk_type, counter_type,
 };
 
 /// Returns the type with this tag. A tag that this release does not know yields a type named
@@ -176,5 +177,9 @@ inline constexpr std::array kDataTypes = {
 
 /// Returns whether and how an operation of any kind can do without the partition's leader.
 [[nodiscard]] LeaderlessMode leaderless_mode(const Operation& operation);
+
+/// Returns a SET or an increment of a string in the form that it has in a keyspace with mergeable
+/// counters, or nullopt for any other operation. A SET there must read the increments first.
+[[nodiscard]] std::optional<Operation> as_counter_write(const Operation& operation);
 
 }  // namespace kindred::types

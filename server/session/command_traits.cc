@@ -126,6 +126,42 @@ bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::
   }
 }
 
+bool is_increment(const commands::CommandSpec& spec) {
+  switch (spec.id) {
+    case commands::CommandId::kIncr:
+    case commands::CommandId::kIncrby:
+    case commands::CommandId::kDecr:
+    case commands::CommandId::kDecrby:
+    case commands::CommandId::kIncrbyfloat:
+    case commands::CommandId::kHincrby:
+    case commands::CommandId::kHincrbyfloat:
+    case commands::CommandId::kZincrby:
+      return true;
+    default:
+      return false;
+  }
+}
+
+bool is_counter_write(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+  switch (spec.id) {
+    case commands::CommandId::kSet:
+      return !has_any_option(args.subspan(3), {"get"}) && !commands::is_compare_and_set(spec, args);
+    case commands::CommandId::kSetnx:
+    case commands::CommandId::kHsetnx:
+    case commands::CommandId::kHsetex:
+    case commands::CommandId::kZadd:
+    case commands::CommandId::kZrem:
+    case commands::CommandId::kZremrangebyscore:
+    case commands::CommandId::kZremrangebyrank:
+    case commands::CommandId::kZremrangebylex:
+    case commands::CommandId::kLtrim:
+    case commands::CommandId::kLrem:
+      return true;
+    default:
+      return is_increment(spec);
+  }
+}
+
 bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   return spec.has(commands::CommandFlag::kDenyoom) && !spec.name.starts_with("hexpire") &&
          !spec.name.starts_with("hpexpire") &&

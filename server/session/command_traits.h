@@ -30,6 +30,13 @@ bool may_block(const commands::CommandSpec& spec, std::span<const std::string_vi
 /// a write may run while a majority of the replicas is unreachable.
 bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 
+/// Returns true for INCR, HINCRBY, ZINCRBY and their variants.
+bool is_increment(const commands::CommandSpec& spec);
+
+/// Returns whether the command is one of the further writes that merge in a keyspace with
+/// mergeable counters: increments, and the conditional writes and removals that rate limiters use.
+bool is_counter_write(const commands::CommandSpec& spec, std::span<const std::string_view> args);
+
 /// Returns whether a mergeable write adds data regardless of the key's current contents.
 bool adds_data(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 

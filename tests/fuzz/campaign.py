@@ -120,6 +120,9 @@ class Campaign:
         self.longest_stall_s = 0
         self._is_over = threading.Event()
 
+    def make_cluster(self, **options):
+        return Cluster(self.NODES, self.DIRECTIVES, **options)
+
     def prepare(self, nodes):
         """Returns a (node, step) pair for each client. step(client) runs one case."""
         raise NotImplementedError
@@ -134,7 +137,7 @@ class Campaign:
     def run(self, seconds):
         """Returns True if the run found nothing. Otherwise it prints the finding, the last cases and the logs."""
         os.environ.update(SANITIZER_OPTIONS)
-        cluster, clients = Cluster(self.NODES, self.DIRECTIVES, ready_timeout_s=REPLY_TIMEOUT_S), []
+        cluster, clients = self.make_cluster(ready_timeout_s=REPLY_TIMEOUT_S), []
         try:
             cluster.start()
             steps = self.prepare(cluster.nodes)

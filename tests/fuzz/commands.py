@@ -115,10 +115,10 @@ def refill(kind, size_name):
 
 
 class Draw:
-    """Draws the arguments of one command from its syntax."""
+    """Draws the arguments of one command from its syntax. If `key` is given, the command uses no other."""
 
-    def __init__(self, command, random, samples):
-        self._command, self._random, self._samples = command, random, samples
+    def __init__(self, command, random, samples, key=None):
+        self._command, self._random, self._samples, self._key = command, random, samples, key
         self._count_at = None  # The position of a numkeys that awaits its count.
         self._key_count = 1
         self._slots = []  # The positions of the placeholders.
@@ -159,7 +159,7 @@ class Draw:
         choose, group = self._random.choice, self._command.group
         if kind == "key":
             own_type = TYPE_OF_GROUP.get(group) if self._random.random() < 0.9 else None
-            return f"{own_type or choose(TYPES)}:{choose(list(SIZES))}"
+            return self._key or f"{own_type or choose(TYPES)}:{choose(list(SIZES))}"
         if name in COUNTS:
             self._count_at = len(self.words)
             return 0

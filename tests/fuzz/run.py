@@ -1,6 +1,6 @@
 """Builds and runs the fuzzers: ./kindred fuzz [--seconds N] [NAME ...].
 
-`commands` and `lua` generate requests for servers that are built with sanitizers, or for KINDRED_SERVER. `decoders`
+`commands`, `counters` and `lua` generate requests for servers that are built with sanitizers, or for KINDRED_SERVER. `decoders`
 stands for all libFuzzer programs. What those find goes to build/fuzz/findings, and inputs that reach new code go to
 build/fuzz/corpus/<name>, so that a later run goes on from there. The kept corpus is only read.
 """
@@ -16,10 +16,11 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[0] = str(ROOT / "tests")
 
 from fuzz.commands import Commands  # noqa: E402
+from fuzz.counters import Counters  # noqa: E402
 from fuzz.lua import Lua  # noqa: E402
 
 BUILD = ROOT / "build" / "fuzz"
-GENERATORS = {"commands": Commands, "lua": Lua}
+GENERATORS = {"commands": Commands, "counters": Counters, "lua": Lua}
 
 
 def build(preset, target):
@@ -63,7 +64,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred fuzz")
     parser.add_argument("--seconds", type=int, default=60, help="run time for each fuzzer")
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6), help="the generators' seed (random)")
-    parser.add_argument("name", nargs="*", default=[*GENERATORS, "decoders"], help="commands, lua, decoders, or one decoder")
+    parser.add_argument("name", nargs="*", default=[*GENERATORS, "decoders"], help="commands, counters, lua, decoders, or one decoder")
     arguments = parser.parse_args()
     known, names = {}, arguments.name
     if set(names) - set(GENERATORS):

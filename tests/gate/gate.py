@@ -33,6 +33,8 @@ SIMULATOR_RUNS = (
     (20, ["--clients", "locks,resets"]),
     (20, ["--clients", "tokens"]),
     (40, ["--clients", "merges"]),
+    (40, ["--clients", "sums"]),
+    (20, ["--clients", "sums", "--sites"]),
 )
 E2E_JOBS = 3  # The tests wait for about half of their time, and each has its own ports and directories.
 SIMULATOR_SHORT = ["--seeds", "20", "--seconds", "10"]
@@ -148,7 +150,7 @@ def stage_tidy(log):
 
 
 def stage_simulator(log, factor=1):
-    """Simulates a cluster with faults for 440 seeds."""
+    """Simulates a cluster with faults for 500 seeds."""
     if not build(log, "release", ["kindred-sim"]):
         return Tally(failed=1)
     runs = [["--seeds", seeds * factor, "--seconds", 30, *clients] for seeds, clients in SIMULATOR_RUNS]
@@ -225,7 +227,7 @@ def stage_fuzz(log):
     """Sends generated commands and scripts to servers with address and UB sanitizers."""
     if not build(log, ASAN, ["kindred-server"]):  # The fuzzers' own build would tolerate warnings.
         return Tally(failed=1)
-    return fuzz(log, 90, "commands", "lua", env={"KINDRED_SERVER": str(program(ASAN, "kindred-server"))})
+    return fuzz(log, 90, "commands", "counters", "lua", env={"KINDRED_SERVER": str(program(ASAN, "kindred-server"))})
 
 
 def stage_fuzz_decoders(log):

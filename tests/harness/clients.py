@@ -4,6 +4,7 @@ import concurrent.futures
 import threading
 
 import redis
+from harness.wait import wait_until
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
@@ -46,3 +47,10 @@ def repeat_during(work, repeated):
 def metric(nodes, name):
     """Returns the sum of an INFO field over the nodes."""
     return sum(connect(node).info("everything")[name] for node in nodes)
+
+
+def merge_counters(nodes, pattern, *options):
+    """Makes the counters of a pattern mergeable, and waits until all nodes know that."""
+    connect(nodes[0]).execute_command("KEYSPACE", "SET", pattern, "COUNTERS", "merge", *options)
+    wait_until(lambda: all("merge" in (connect(node).execute_command("KEYSPACE", "GET", pattern) or ()) for node in nodes),
+               TIMEOUT_S, "every node knows the keyspace")

@@ -13,11 +13,11 @@ class PartitionableCluster(Cluster):
     """Peers reach a node through a relay, which identifies them by their source address.
     Clients reach every node all the time."""
 
-    def __init__(self, size, directives=None):
+    def __init__(self, size, directives=None, **options):
         self._relay_ports = [free_port() for _ in range(size)]
         self._hosts = {}  # by node
         self._relay = Relay()
-        super().__init__(size, directives)
+        super().__init__(size, directives, **options)
 
     def isolate(self, nodes, spared=()):
         """Silently drops traffic between these nodes and the others, without closing connections.

@@ -19,11 +19,11 @@ class WanCluster(PartitionableCluster):
     add_node({"datacenter": "north"}).
     """
 
-    def __init__(self, sites, round_trip_ms=60, directives=None, megabits=None):
+    def __init__(self, sites, round_trip_ms=60, directives=None, megabits=None, **options):
         self._first_sites = [site for site, size in sites.items() for _ in range(size)]
         self._site_of = {}
         defaults = {"replicas": sum(min(size, 3) for size in sites.values()), "quorum-scope": "local"}
-        super().__init__(len(self._first_sites), {**defaults, **(directives or {})})
+        super().__init__(len(self._first_sites), {**defaults, **(directives or {})}, **options)
         self.shape(round_trip_ms, megabits)
 
     def site(self, name):

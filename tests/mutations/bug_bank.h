@@ -268,6 +268,11 @@
   X(script_stack_uncounted, "a script's stack does not count as memory")                           \
   X(script_stack_unbounded, "nested library calls can overflow the stack of a script")             \
   X(script_takes_reserve, "a large script leaves no memory for small ones")                        \
+  X(counter_reset_not_stored, "a SET or deletion leaves no reset of a counter")                    \
+  X(renewal_revives_increments, "a TTL change renews increments that have expired")                \
+  X(carrier_continues_run, "a retired writer's increment drops the sum that it carries")           \
+  X(unstable_writer_folded, "increments are folded before all replicas have seen them")            \
+  X(active_writer_folded, "a writer is folded while it is in use")                                 \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 namespace kindred::bug_bank {

@@ -8,7 +8,8 @@ set(history_checker_sources
   checkers/dependency_graph.cc
   checkers/linearizability.cc
   checkers/merge_checker.cc
-  checkers/serial_history.cc)
+  checkers/serial_history.cc
+  checkers/sum_checker.cc)
 add_library(kindred_history_checkers STATIC ${history_checker_sources})
 
 file(GLOB sim_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}

@@ -118,6 +118,7 @@ constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
     {"tokens", Workload::Kind::kTokens},
     {"caches", Workload::Kind::kCaches},
     {"merges", Workload::Kind::kMerges},
+    {"sums", Workload::Kind::kSums},
     {"flushes", Workload::Kind::kFlushes},
 };
 

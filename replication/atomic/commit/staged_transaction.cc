@@ -133,7 +133,8 @@ types::StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
 /// present until it has expired on every node's clock, whereas other commands use the leader's
 /// clock. Waiting out the skew makes all commands of a transaction agree.
 bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey& key) {
-  if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent)) {
+  if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent) ||
+      merges_counters(term_.core.topology.keyspace_of(key.name.key))) {
     return false;
   }
   const uint64_t expiry_ms = key.own.last_expiry_ms(now_ms_for(key));
@@ -175,7 +176,8 @@ Outcome StagedTransaction::run(const Operation& operation) {
     // The caller checks TTLs against the start time, and would treat them as live.
     const auto is_expired = [&, expiry = ExpiryTimes(outcome.state)](const Sibling& sibling) {
       return sibling.expired(key.expired_ms) ||
-             (sibling.type != kTypeExpiryMarker && !expiry.is_alive(sibling, key.expired_ms));
+             (sibling.type != kTypeExpiryMarker && !is_counter_reset(sibling) &&
+              !expiry.is_alive(sibling, key.expired_ms));
     };
     erase_siblings(outcome.state, is_expired);
   }

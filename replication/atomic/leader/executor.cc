@@ -42,12 +42,12 @@ bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, S
          head.siblings.front().expire_at_ms == set.expire_at_ms;
 }
 
-/// A migration drains the requests of clients, but a removal of expired fields can arrive later.
-/// Copying its result would supersede what the same writer has since written at the new location.
-bool expires_fields_of_closed_key(const Operation& operation,
-                                  const membership::ClusterConfig& cluster) {
+/// A migration drains the requests of clients, but the writes of maintenance can arrive later.
+/// Copying their result would supersede what the same writer has since written at the new location.
+bool maintains_closed_key(const Operation& operation, const membership::ClusterConfig& cluster) {
   return cluster.key_migration.is_under_way() &&
-         operation.modification == Modification::kRemoveExpiredFields &&
+         (operation.modification == Modification::kRemoveExpiredFields ||
+          operation.modification == Modification::kTidyCounters) &&
          keys_closed_for_migration(cluster)(operation.key);
 }
 
@@ -512,7 +512,7 @@ bool Executor::run_write(Request& request, const Operation& operation, WorkingKe
       !is_evictable(term_.core.topology.cluster().keyspaces, operation.key.key)) {
     return complete(request, Outcome{});  // The requester did not know of the opt-out yet.
   }
-  if (expires_fields_of_closed_key(operation, term_.core.topology.cluster())) {
+  if (maintains_closed_key(operation, term_.core.topology.cluster())) {
     return complete(request, Outcome{});
   }
   types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));

@@ -82,6 +82,7 @@ types::StagingContext TermState::staging_for(const KeyRef& key,
   staging.paging = core.config.paging;
   staging.actor = working_set.actor(key);
   staging.merges = core.topology.merges_writes(staging.keyspace);
+  staging.merges_counters = merges_counters(staging.keyspace);
   // The unreachable nodes may have changed a TTL, if they are enough for a write quorum.
   const size_t down = core.topology.members_down();
   if (staging.merges && down != 0 &&

@@ -146,7 +146,7 @@ class WorkingSet {
 
   /// Returns the writer id for a key of this group.
   ActorId actor(const KeyRef& key) const {
-    return core::log_actor_of(context_.core.replicas.at(key.partition).actor);
+    return log_actor_of(context_.core.replicas.at(key.partition).actor);
   }
   ReadDurability& read_durability() { return read_durability_; }
   /// Returns the cache entry for the key, creating it if necessary. The reference is valid until

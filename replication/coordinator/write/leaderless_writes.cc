@@ -129,6 +129,7 @@ class StagedWrite {
     staging_.actor = above.actor;
     staging_.stamp_above = above.stamp;
     staging_.merges = true;
+    staging_.merges_counters = true;  // This holds even if the keyspace has just been changed.
     staging_.coverage = types::ReadCoverage::kPart;
   }
 
@@ -277,6 +278,11 @@ class BatchExecutor final : private ProcedureKeys,
       }
     }
     return step([write = staged] { write->close(); }) ? Progress::kDone : Progress::kComputing;
+  }
+
+  /// See Procedure::busy_error().
+  OutcomeCode busy_error() const {
+    return procedure_ != nullptr ? procedure_->busy_error() : OutcomeCode::kOk;
   }
 
   const std::shared_ptr<StagedWrite> staged;
@@ -493,9 +499,31 @@ void LeaderlessWrites::execute(CoordinatedOp& op, Now now) {
     case BatchExecutor::Progress::kSuspended:
       // A transaction yields many times if it is long, and must not time out while it progresses.
       core_.large.note_progress(op.key.hash());
-      return suspended_.push_back(op.id);
+      suspended_.push_back(op.id);
+      return refuse_waiters_if_busy(op, now);
     case BatchExecutor::Progress::kDone:
       return parts_.own.load(op, now, std::bind_front(&LeaderlessWrites::commit, this));
+  }
+}
+
+/// Fails the requests that wait behind a batch whose script has run for too long.
+void LeaderlessWrites::refuse_waiters_if_busy(CoordinatedOp& op, Now now) {
+  const BatchExecutor& executor = *op.batch->executor;
+  const OutcomeCode error = executor.busy_error();
+  if (error == OutcomeCode::kOk) {
+    return;
+  }
+  KeyQueues& queues = parts_.requests.key_queues();
+  std::vector<uint64_t> waiting;
+  for (CoordinatedOp* next = queues.next(op); next != nullptr; next = queues.next(*next)) {
+    if (std::ranges::count(executor.replies, next->id, &LeaderlessBatch::Reply::request) == 0) {
+      waiting.push_back(next->id);
+    }
+  }
+  for (const uint64_t id : waiting) {
+    if (CoordinatedOp* refused = parts_.requests.find(id); refused != nullptr) {
+      parts_.requests.fail(*refused, error, 0, 0, now);
+    }
   }
 }
 

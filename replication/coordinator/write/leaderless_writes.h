@@ -11,7 +11,8 @@ namespace kindred::coordinator {
 /// Runs mergeable writes if their quorum scope is local or their partition has no leader: most
 /// collection inserts, HDEL, SREM, DEL, EXPIRE and PERSIST. They are available whenever SET is, but
 /// two sites or both sides of a network partition may report removing the same element. Commands
-/// such as INCR and LPOP always need the leader. See docs/design/requests.md.
+/// such as LPOP always need the leader, and so do increments unless counters merge. See
+/// docs/design/requests.md.
 class LeaderlessWrites {
  public:
   LeaderlessWrites(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
@@ -34,6 +35,7 @@ class LeaderlessWrites {
   void on_loaded(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
   void stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now);
   void execute(CoordinatedOp& op, Now now);
+  void refuse_waiters_if_busy(CoordinatedOp& op, Now now);
   bool may_commit(const CoordinatedOp& op, const core::LocalKeyState& held);
   void commit(CoordinatedOp& op, LoadStatus status, const core::LocalKeyState& held, Now now);
   void end_unchanged(CoordinatedOp& op, Now now);

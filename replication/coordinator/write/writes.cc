@@ -8,6 +8,7 @@
 #include "replication/base/assert.h"
 #include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
+#include "replication/types/collections/counters.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
@@ -133,6 +134,12 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
   }
   const ClientContext shown = write.covers_read ? context_of_read(op.read.merged) : ClientContext{};
   const ClientContext& context = write.covers_read ? shown : operation.context;
+  if (has_string_counter(state)) [[unlikely]] {
+    if (const Stamp first = core_.stamp(now, op.key.partition(), state, 0); first != 0) {
+      types::after_counter_reset(state, {first, parts_.own.actor_to_write(op)},
+                                 replaces_all ? nullptr : &context, now.cluster_ms);
+    }
+  }
   const Stamp stamp =
       core_.stamp(now, op.key.partition(), state,
                   std::max({context.highest_stamp(), is_locked ? 0 : logged.highest.stamp,

@@ -24,9 +24,12 @@ size_t versions_of(const State& state) {
   for (const Sibling& sibling : state.siblings) {
     strings += sibling.type == kTypeString ? 1 : 0;
     any_elements =
-        any_elements || (sibling.type != kTypeString && sibling.type != kTypeExpiryMarker);
+        any_elements || (sibling.type != kTypeString && sibling.type != kTypeExpiryMarker &&
+                         !is_counter_reset(sibling));
   }
-  return strings + (any_elements ? 1 : 0);
+  // Increments are part of the string's version.
+  return has_string_counter(state) ? std::max<size_t>(strings, any_elements ? 1 : 0)
+                                   : strings + (any_elements ? 1 : 0);
 }
 
 /// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
@@ -52,7 +55,7 @@ size_t histogram_bucket(size_t size) {
 
 KeySize as_shown(const KeySize& size) {
   if (size.type != kTypeChunk) {
-    return size;
+    return size.type == kTypeCounter ? KeySize{size.bytes, 1, kTypeString} : size;
   }
   const uint64_t headers =
       size.elements * types::kChunkKeyBytes + types::ChunkHeader::kEncodedBytes;
@@ -72,6 +75,11 @@ KeyStats key_stats_of_written(const State& state) {
     stats.expiry_time_ms = latest_expiry_ms(state, expiry);
     stats.field_expiry_ms =
         expiry.has_retired_fields() ? kRetiredFieldMs : expiry.next_field_expiry_ms();
+    if (expiry.has_counters()) {
+      stats.needs_folding = needs_folding(state);
+      stats.field_expiry_ms =
+          has_increments_without_ttl(state, 0) ? kRetiredFieldMs + 1 : stats.field_expiry_ms;
+    }
   }
   if (state.floor.actor == kEvictionActor) {
     stats.evicted_up_to = state.floor.stamp;
@@ -88,7 +96,7 @@ void LiveCount::change(std::string_view key, const KeyStats& before, const KeySt
                        uint64_t now_ms) {
   if (before.written == after.written && before.siblings == after.siblings &&
       before.clock == after.clock && before.expiry_time_ms == after.expiry_time_ms &&
-      before.size == after.size) {
+      before.size == after.size && before.needs_folding == after.needs_folding) {
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
@@ -102,7 +110,7 @@ void LiveCount::add(const KeyStats& stats, Amount by) {
     return;
   }
   counts_.written += by.keys;
-  counts_.crowded += stats.needs_pruning ? by.keys : 0;
+  counts_.crowded += stats.needs_pruning || stats.needs_folding ? by.keys : 0;
   counts_.by_siblings[histogram_bucket(stats.siblings)] += by.keys;
   counts_.by_clock[histogram_bucket(stats.clock)] += by.keys;
   const uint64_t tick = tick_of(stats.expiry_time_ms);

@@ -26,13 +26,15 @@ struct KeyStats {
   size_t siblings = 0;
   /// True if the key's version vector has enough obsolete entries to be worth pruning.
   bool needs_pruning = false;
+  bool needs_folding = false;  // See Counter::needs_folding().
   /// The number of entries in the key's causal context.
   size_t clock = 0;
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
   KeySize size = {};
   pages::FileId file = 0;   // The pages that the stored record refers to, or 0.
   Stamp evicted_up_to = 0;  // The timestamp of the key's floor if an eviction set it, or else 0.
-  /// The earliest expiry time of a hash field, which may be kRetiredFieldMs, or 0 for none.
+  /// The earliest expiry time of a hash field, which may be kRetiredFieldMs, or 0 for none. For a
+  /// counter with has_increments_without_ttl(), it is a time that has passed.
   uint64_t field_expiry_ms = 0;
 };
 /// Returns a stored size as clients see it: a chunked string is one value, without any headers.

@@ -110,6 +110,11 @@ LocalKeyState LocalKeyState::without_flushed(Stamp dead_up_to) const {
   }
   types::Collection rest = *large;
   rest.remove_older_than({dead_up_to + 1, 0});
+  if (rest.has_counters()) {
+    State left = rest.full_state();  // Its increments may continue sums from before the flush.
+    apply_flush(left, dead_up_to);
+    return {std::move(left), nullptr, file};
+  }
   return of(std::move(rest));
 }
 
@@ -118,13 +123,15 @@ LocalKeyState LocalKeyState::without_flushed(Stamp dead_up_to) const {
 /// before older ones.
 KeyStats key_stats(const types::Collection& collection) {
   const bool never_expires = collection.type() != kTypeChunk && !collection.has_field_ttls() &&
-                             collection.expiry_markers().empty() && collection.size() > 0;
+                             collection.expiry_markers().empty() && collection.size() > 0 &&
+                             (collection.count() > 0 || !collection.has_counters());
   KeyStats stats = never_expires ? key_stats(collection.head()) : key_stats(collection.summary());
   if (never_expires) {
     stats.live = true;
     stats.siblings = 1;
   }
   stats.needs_pruning = needs_pruning(stats.clock, collection.size());
+  stats.needs_folding = collection.needs_folding();
   stats.file = collection.file();
   stats.digest = std::max<Digest>(collection.digest(), 1);
   stats.size = as_shown(collection.key_size());
@@ -135,6 +142,7 @@ KeyStats key_stats(const RangeEntry& entry, const State& state) {
   KeyStats stats = key_stats(state);
   if (entry.full_digest != 0) {
     stats.digest = entry.full_digest;
+    stats.needs_folding = entry.needs_folding;
     const auto markers = std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type);
     stats.needs_pruning =
         needs_pruning(stats.clock, entry.full_size.elements + static_cast<size_t>(markers));

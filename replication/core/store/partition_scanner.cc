@@ -65,6 +65,7 @@ class ScannedRecords : public std::enable_shared_from_this<ScannedRecords> {
     if (held.large != nullptr) {
       entry.full_digest = held.stats().digest;
       entry.full_size = held.large->key_size();
+      entry.needs_folding = held.large->needs_folding();
     }
   }
 

@@ -29,15 +29,9 @@ size_t random_rank(size_t size, uint64_t* random_state) {
   return static_cast<size_t>((*random_state >> 17) % size);
 }
 
-/// Returns the newest version of a name. Its dot is zero if there is none.
-Sibling visible_version(const Collection& all, std::string_view name) {
-  Sibling newest;
-  all.visit_versions(name, [&newest](const Sibling& version) {
-    if (version.dot > newest.dot && !is_ttl_record(version)) {
-      newest = version;
-    }
-  });
-  return newest;
+/// Returns the element that clients see of a name. Its dot is zero if there is none.
+Sibling visible_version(const Collection& all, std::string_view name, uint64_t now_ms) {
+  return all.resolve_counter(name).shown(now_ms).value_or(Sibling());
 }
 
 constexpr uint64_t kOrphanMs = kRetiredFieldMs - 1;
@@ -214,7 +208,7 @@ Sibling Collection::random_element(uint64_t now_ms, uint64_t* random_state) cons
     const size_t rank = field_expiries_.first_unexpired(secondary_, now_ms) +
                         random_rank(count_at(now_ms), random_state);
     if (rank < secondary_.size()) {
-      return visible_version(*this, secondary_.at(rank).value.bytes());
+      return visible_version(*this, secondary_.at(rank).value.bytes(), now_ms);
     }
   }
   // Only the elements without a TTL remain to choose from.
@@ -224,8 +218,11 @@ Sibling Collection::random_element(uint64_t now_ms, uint64_t* random_state) cons
     if (has_field_ttls() && (is_ttl_record(element) || resolve_field(name).expire_at_ms() != 0)) {
       continue;
     }
-    if (has_no_hidden_versions() || visible_version(*this, name).dot == element.dot) {
+    if (has_no_hidden_versions()) {
       return element;
+    }
+    if (Sibling shown = visible_version(*this, name, now_ms); shown.dot == element.dot) {
+      return shown;
     }
   }
 }
@@ -240,12 +237,22 @@ State Collection::summary() const {
                               .type = type(),
                               .is_register = true});
   }
+  if (has_counters() && count_ == 0) {
+    for (size_t i = expiry_markers_.size(); i < state.siblings.size(); ++i) {
+      state.siblings[i].value = new_counter_record(type(), {}).value;  // Clients see no reset.
+    }
+  }
   if (has_field_ttls()) {
     const FieldExpiryIndex& fields = field_expiries_;
     state.siblings[expiry_markers_.size()].expire_at_ms =
         fields.leftovers() > 0 ? kRetiredFieldMs : fields.first_ms;
     state.siblings.back().expire_at_ms =
         persistent_fields() > 0 ? 0 : std::max(fields.last_ms, kRetiredFieldMs);
+  }
+  if (expiry_markers_.size() > 1) {
+    // An overruled marker could expire both ends, but not the elements between them.
+    const ExpiryTimes times = expiry_times();
+    erase_siblings(state, [&times](const Sibling& one) { return times.is_overruled(one); });
   }
   sort_by_dot({state.siblings.data(), state.siblings.size()});
   return state;
@@ -261,9 +268,13 @@ bool Collection::has_passed_expiry(uint64_t now_ms) const {
   if (type() == kTypeChunk) {
     return is_fully_expired(now_ms);
   }
-  return std::ranges::any_of(expiry_markers_,
-                             [now_ms](const Sibling& marker) { return marker.expired(now_ms); }) &&
-         expiry_times().last_passed_expiry_ms(now_ms) != 0;
+  if (std::ranges::none_of(expiry_markers_,
+                           [now_ms](const Sibling& marker) { return marker.expired(now_ms); })) {
+    return false;
+  }
+  const ExpiryTimes times = expiry_times();
+  return times.last_passed_expiry_ms(now_ms) != 0 ||
+         (times.overruled_expiry_ms() != 0 && times.overruled_expiry_ms() <= now_ms);
 }
 
 bool Collection::is_fully_expired(uint64_t now_ms) const {
@@ -277,7 +288,7 @@ bool Collection::is_fully_expired(uint64_t now_ms) const {
 std::optional<Sibling> Collection::shown(uint64_t now_ms) const {
   const bool have_all_fields_expired =
       has_field_ttls() && persistent_fields() == 0 && field_expiries_.last_ms <= now_ms;
-  if (primary_.size() == 0 || have_all_fields_expired) {
+  if (primary_.size() == 0 || have_all_fields_expired || (has_counters() && count_ == 0)) {
     return std::nullopt;
   }
   return Sibling{highest_dot(), expiry_times().next_expiry_ms(now_ms), Value(), type(),
@@ -340,11 +351,17 @@ ResolvedField Collection::resolve_field(std::string_view name) const {
   return field;
 }
 
+NamedCounter Collection::resolve_counter(std::string_view name) const {
+  NamedCounter counter(type(), name);
+  visit_versions(name, [&counter](const Sibling& sibling) { counter.add(sibling); });
+  return counter;
+}
+
 void Collection::add(const Sibling& sibling) {
   if (sibling.type == kTypeExpiryMarker) {
     const auto later = std::ranges::find_if(
         expiry_markers_, [&](const Sibling& marker) { return marker.dot > sibling.dot; });
-    expiry_markers_.insert(later, sibling)->value = Value();
+    expiry_markers_.insert(later, sibling)->value = Value::copied(sibling.value.bytes());
     return;
   }
   const std::string key = type_->primary_key(sibling);
@@ -373,7 +390,8 @@ std::optional<Sibling> Collection::newest_version(const Sibling& element,
                                                   std::string_view key) const {
   std::optional<Sibling> newest;
   primary_.visit_key(key, [&](const Sibling& other) {
-    if (type_->is_same_element(element, other)) {
+    if (type_->is_same_element(element, other) && !is_counter_record(element) &&
+        !is_counter_record(other)) {
       newest = other;
     }
     return !newest;
@@ -392,6 +410,11 @@ void Collection::account_for(const Sibling& element, const std::optional<Sibling
     adjust(field_expiries_.records, is_record ? 1 : 0);
     update_field_expiry(element, is_added);
   }
+  if (const bool is_record = is_counter_record(element); is_record || has_counters()) {
+    adjust(counter_records_, is_record ? 1 : 0);
+    adjust(hidden_, rival ? 1 : 0);
+    return account_for_counter(element, is_added);
+  }
   if (!rival) {
     adjust(count_, type_->is_counted(element) ? 1 : 0);
     update_secondary(element, is_added);
@@ -401,6 +424,25 @@ void Collection::account_for(const Sibling& element, const std::optional<Sibling
   if (element.dot > rival->dot) {
     update_secondary(element, is_added);
     update_secondary(*rival, !is_added);
+  }
+}
+
+void Collection::account_for_counter(const Sibling& element, bool is_added) {
+  const NamedCounter without = resolve_counter(type_->identity(element));
+  NamedCounter with = without;
+  with.add(element);
+  const NamedCounter& before = is_added ? without : with;
+  const NamedCounter& after = is_added ? with : without;
+  foldable_counters_ += after.counter().needs_folding() ? 1 : 0;
+  foldable_counters_ -= before.counter().needs_folding() ? 1 : 0;
+  // Neither a score nor whether a name is counted depends on the time.
+  if (const std::optional<Sibling> shown = before.shown(0)) {
+    --count_;
+    update_secondary(*shown, /*is_added=*/false);
+  }
+  if (const std::optional<Sibling> shown = after.shown(0)) {
+    ++count_;
+    update_secondary(*shown, /*is_added=*/true);
   }
 }
 

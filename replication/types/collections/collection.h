@@ -14,6 +14,7 @@
 #include "replication/causal/field_ttl.h"
 #include "replication/causal/state.h"
 #include "replication/pages/element_tree.h"
+#include "replication/types/collections/counters.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
 
@@ -74,8 +75,12 @@ class Collection {
   size_t size() const { return primary_.size() + expiry_markers_.size(); }
   /// Returns the number of elements that clients would see if none had expired.
   size_t count() const { return count_; }
-  /// Returns whether no element is hidden by a newer concurrent version of itself.
-  bool has_no_hidden_versions() const { return hidden_ == 0; }
+  /// Returns whether no element is hidden by a newer concurrent version of itself, or may be a
+  /// counter.
+  bool has_no_hidden_versions() const { return hidden_ == 0 && !has_counters(); }
+  bool has_counters() const { return counter_records_ != 0; }
+  /// Returns whether any counter needs Counter::fold().
+  bool needs_folding() const { return foldable_counters_ != 0; }
   /// Returns the total size of the elements' values.
   uint64_t value_bytes() const { return value_bytes_; }
   KeySize key_size() const;
@@ -147,6 +152,7 @@ class Collection {
   void visit_versions(std::string_view name,
                       const std::function<void(const Sibling&)>& visit) const;
   [[nodiscard]] ResolvedField resolve_field(std::string_view name) const;
+  [[nodiscard]] NamedCounter resolve_counter(std::string_view name) const;
   /// Returns the number of elements that clients see, unless has_passed_expiry() is true.
   [[nodiscard]] size_t count_at(uint64_t now_ms) const;
   /// Converts the entire collection to a State.
@@ -182,6 +188,9 @@ class Collection {
   /// Updates the counts and the secondary index for a version that is added or removed. `rival` is
   /// the newest other version of the same element.
   void account_for(const Sibling& element, const std::optional<Sibling>& rival, bool is_added);
+  /// Does that for a collection with counters. Call this while `element` is not in the primary
+  /// index.
+  void account_for_counter(const Sibling& element, bool is_added);
   void update_secondary(const Sibling& element, bool is_added);
   /// Call this while `element` is not in the primary index.
   void update_field_expiry(const Sibling& element, bool is_added);
@@ -193,6 +202,8 @@ class Collection {
   uint64_t value_bytes_ = 0;
   uint64_t count_ = 0;
   uint64_t hidden_ = 0;
+  uint64_t counter_records_ = 0;
+  uint64_t foldable_counters_ = 0;
   FieldExpiryIndex field_expiries_;
   /// The number of elements that each writer has in the collection, for prune().
   boost::container::small_vector<std::pair<ActorId, uint64_t>, 2> writers_;

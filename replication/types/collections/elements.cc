@@ -144,10 +144,10 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
     return std::nullopt;
   }
   const ExpiryTimes expiry(state);
-  const bool may_be_dead = expiry.has_expiry_markers() || expiry.has_field_ttls();
+  const bool may_be_dead = expiry.has_expiry_markers() || expiry.has_field_ttls() ||
+                           expiry.has_counters() || expiry.overruled_expiry_ms() != 0;
   Sibling shown;
   shown.type = kTypeExpiryMarker;
-  shown.is_register = true;
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type == kTypeString || sibling.type == kTypeExpiryMarker ||
         ((may_be_dead || sibling.type == kTypeChunk) && !expiry.is_alive(sibling, now_ms))) {
@@ -156,7 +156,9 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
     shown.type = sibling.type;
     shown.dot = std::max(shown.dot, sibling.dot);
   }
-  shown.expire_at_ms = expiry.next_expiry_ms(now_ms);
+  shown.expire_at_ms = shown.type == kTypeCounter ? string_counter_ttl(state, now_ms).expire_at_ms
+                                                  : expiry.next_expiry_ms(now_ms);
+  shown.is_register = shown.type != kTypeCounter;  // Increments may be older than the floor.
   if (const DataType& type = data_type(shown.type); type.traits().appears_as_string) {
     shown.type = kTypeString;
     shown.value = type.as_string(state, now_ms);
@@ -168,8 +170,9 @@ bool is_collection(const State& state, uint64_t now_ms) {
   if (!has_elements(state)) [[likely]] {
     return false;
   }
-  if (const Sibling& last = state.siblings.back();
-      last.dot.is_zero() && last.type != kTypeString && last.type != kTypeExpiryMarker) {
+  if (const Sibling& last = state.siblings.back(); last.dot.is_zero() && last.type != kTypeString &&
+                                                   last.type != kTypeExpiryMarker &&
+                                                   !is_counter_reset(last)) {
     return true;  // The current command added this element, so it cannot have expired.
   }
   const ExpiryTimes expiry(state);
@@ -355,7 +358,7 @@ const ExpiryTimes& Elements::expiry() const {
 const Elements::Leaf& Elements::leaf(Index which) const {
   std::optional<Leaf>& sorted = leaves_[static_cast<size_t>(which)];
   if (!sorted) {
-    sorted = type_.traits().order == which ? type_.sorted(*state_, now_ms_)
+    sorted = type_.traits().order == which ? type_.sorted(state(), now_ms_)
                                            : sorted_by_key(type_, which, all());
   }
   return *sorted;
@@ -386,6 +389,10 @@ bool Elements::has_field_ttls() const {
   return paged_ != nullptr ? paged_->has_field_ttls() : expiry().has_field_ttls();
 }
 
+bool Elements::has_counters() const {
+  return paged_ != nullptr ? paged_->has_counters() : expiry().has_counters();
+}
+
 std::optional<Element> Elements::find(std::string_view name) const {
   std::optional<Element> newest;
   visit_versions(name, [&](const Sibling& version, bool is_alive) {
@@ -396,8 +403,48 @@ std::optional<Element> Elements::find(std::string_view name) const {
   return newest;
 }
 
+const Elements::ResolvedName& Elements::resolve(std::string_view name) const {
+  if (const auto found = resolved_.find(name); found != resolved_.end()) {
+    return found->second;
+  }
+  ResolvedName resolved{NamedCounter(type_.tag(), name)};
+  NamedCounter& counter = resolved.counter;
+  visit_stored(name, [&](const Sibling& sibling, bool) {
+    counter.add(sibling, paged_ == nullptr && expiry().has_expired_with_key(sibling, now_ms_));
+  });
+  resolved.has_increments = !counter.counter().shares().empty();
+  resolved.shown = counter.shown(now_ms_);
+  resolved.shown_ttl = counter.shown_ttl(now_ms_);
+  resolved.is_alive = resolved.shown && counter.field().is_alive(now_ms_);
+  if (resolved.has_increments && !resolved.shown) {
+    resolved.shown = new_element(type_.tag(), {name, std::string(sizeof(double), '\0')});
+    resolved.shown->dot = counter.stored().front().dot;
+  }
+  return resolved_.emplace(name, std::move(resolved)).first->second;
+}
+
 void Elements::visit_versions(std::string_view name,
                               FunctionRef<void(const Sibling&, bool)> visit) const {
+  if (!has_counters()) [[likely]] {
+    return visit_stored(name, visit);
+  }
+  const ResolvedName& resolved = resolve(name);
+  if (resolved.has_increments) {
+    if (resolved.shown_ttl) {
+      visit(*resolved.shown_ttl, false);
+    }
+    return visit(*resolved.shown, resolved.is_alive);
+  }
+  for (const Sibling& sibling : resolved.counter.stored()) {
+    if (!is_counter_record(sibling)) {
+      visit(sibling, paged_ != nullptr ? resolved.is_alive && !is_ttl_record(sibling)
+                                       : expiry().is_alive(sibling, now_ms_));
+    }
+  }
+}
+
+void Elements::visit_stored(std::string_view name,
+                            FunctionRef<void(const Sibling&, bool)> visit) const {
   if (paged_ != nullptr) {
     pages::charge_work(0, name.size());
     boost::container::small_vector<Sibling, 2> versions;
@@ -466,16 +513,19 @@ std::vector<Element> Elements::all() const {
 }
 
 const State& Elements::state() const {
-  if (state_ != nullptr) {
-    return *state_;
+  if (loaded_) {
+    return *loaded_;
+  }
+  if (paged_ == nullptr) {
+    return has_counters() ? loaded_.emplace(with_counters_resolved(*state_, now_ms_)) : *state_;
   }
   // If most fields of a hash have expired, its expiry index leads to the others more cheaply.
   const size_t alive = size();
   const bool is_sparse = alive < paged_->count() / 4 && paged_->persistent_fields() == 0;
-  state_ = &loaded_.emplace(is_sparse
-                                ? paged_->expiring_fields(paged_->secondary().size() - alive, alive)
-                                : paged_->full_state());
-  return *state_;
+  State stored = is_sparse ? paged_->expiring_fields(paged_->secondary().size() - alive, alive)
+                           : paged_->full_state();
+  return loaded_.emplace(has_counters() ? with_counters_resolved(stored, now_ms_)
+                                        : std::move(stored));
 }
 
 size_t ElementEditor::put(std::span<const Element> elements) {
@@ -497,9 +547,69 @@ size_t ElementEditor::put(std::span<const Element> elements) {
   return new_names;
 }
 
+void ElementEditor::apply(const CounterEdit& edit, const NamedCounter& counter) {
+  for (const Sibling& stored : counter.stored()) {
+    if (std::ranges::count(edit.removed, stored.dot) != 0) {
+      removed_.emplace(stored.dot, stored);
+    }
+  }
+  added_.insert(added_.end(), edit.added.begin(), edit.added.end());
+}
+
+bool ElementEditor::put_increment(const Element& element) {
+  if (!merges_counters || !counter_number(type().tag(), element.value)) {
+    return false;
+  }
+  const NamedCounter& old = resolve(element.name).counter;
+  const CounterTtl ttl = old.field().current_ttl(now_ms());
+  apply(old.counter().increment(write, old.step_to(element.value, now_ms()), ttl, now_ms()), old);
+  // The TTL record is repeated, so that it survives a concurrent HDEL along with the increment.
+  for (const Sibling& stored : old.stored()) {
+    if (is_ttl_record(stored)) {
+      removed_.emplace(stored.dot, stored);
+    }
+  }
+  if (!old.field().record().is_zero()) {
+    add(new_ttl_record(element.name, old.field().recorded()));
+  }
+  return true;
+}
+
+void ElementEditor::renew_increments(std::string_view name, uint64_t expiry_ms) {
+  if (!is_counter(name)) {
+    return;
+  }
+  const NamedCounter& old = resolve(name).counter;
+  apply(old.counter().renew({write.stamp, expiry_ms}, now_ms()), old);
+  // The new TTL record would revive a version that the increments have outlived.
+  for (const Sibling& stored : old.stored()) {
+    if (!is_counter_record(stored) && old.field().version_ttl().has_passed(now_ms())) {
+      removed_.emplace(stored.dot, stored);
+    }
+  }
+}
+
+bool ElementEditor::erase_version(const Sibling& version) {
+  const ResolvedName* resolved = has_counters() ? &resolve(type().identity(version)) : nullptr;
+  if (resolved == nullptr || !resolved->has_increments) [[likely]] {
+    return removed_.emplace(version.dot, version).second;
+  }
+  // The version stands for all TTL records of a counter, or for all its other siblings.
+  bool is_new = false;
+  for (const Sibling& stored : resolved->counter.stored()) {
+    if (is_ttl_record(stored) == is_ttl_record(version)) {
+      is_new |= removed_.emplace(stored.dot, stored).second;
+    }
+  }
+  if (is_new && !is_ttl_record(version)) {
+    apply(resolved->counter.counter().reset(), resolved->counter);
+  }
+  return is_new;
+}
+
 void ElementEditor::erase(const Sibling& element) {
   erase_version(element);
-  if (paged() == nullptr || has_field_ttls()) {
+  if (paged() == nullptr || has_field_ttls() || has_counters()) {
     if (const std::string_view identity = type().identity(element);
         type().traits().has_names || !identity.empty()) {
       erase(identity);
@@ -524,9 +634,9 @@ void ElementEditor::erase(const ElementRange& range) {
 const Sibling* ElementEditor::erase_versions(std::string_view name) {
   const Sibling* newest = nullptr;
   visit_versions(name, [&](const Sibling& version, bool is_alive) {
-    const auto [entry, is_new] = removed_.emplace(version.dot, version);
-    if (is_new && is_alive && newest == nullptr) {
-      newest = &entry->second;
+    if (erase_version(version) && is_alive && newest == nullptr) {
+      // The visited versions are temporary, unless they come from resolve().
+      newest = has_counters() ? &version : &removed_.at(version.dot);
     }
   });
   return newest;

@@ -12,6 +12,7 @@
 #include "replication/base/function_ref.h"
 #include "replication/causal/element_bytes.h"
 #include "replication/causal/state.h"
+#include "replication/types/collections/counters.h"
 #include "replication/types/integers.h"
 
 namespace kindred::types {
@@ -116,10 +117,14 @@ class Elements {
   [[nodiscard]] size_t stored_versions() const;
   [[nodiscard]] uint64_t stored_bytes() const;
   [[nodiscard]] bool has_field_ttls() const;
+  [[nodiscard]] bool has_counters() const;
+  [[nodiscard]] bool is_counter(std::string_view name) const {
+    return has_counters() && resolve(name).has_increments;
+  }
 
   [[nodiscard]] std::optional<Element> find(std::string_view name) const;
   /// Visits all versions and TTL records of a name, the newest first, even if they have expired.
-  /// `visit` must not look up names itself.
+  /// A counter appears as one version. `visit` must not look up names itself.
   void visit_versions(std::string_view name,
                       FunctionRef<void(const Sibling&, bool is_alive)> visit) const;
   [[nodiscard]] ElementRange index(Index which) const;
@@ -130,10 +135,24 @@ class Elements {
   void visit(ElementVisitor visitor) const;
   /// Returns one element per name or, for a list, all elements in list order.
   [[nodiscard]] std::vector<Element> all() const;
-  /// Returns a state with at least the live elements. For a paged collection this takes O(N).
+  /// Returns a state with at least the live elements, and with counters as ordinary ones. For a
+  /// paged collection this takes O(N).
   [[nodiscard]] const State& state() const;
   /// Returns null for a packed collection. Only shortcuts that avoid state() need to ask.
   const Collection* paged() const { return paged_; }
+
+ protected:
+  /// The stored siblings of a name, and how visit_versions() presents them if it has increments.
+  struct ResolvedName {
+    NamedCounter counter;
+    bool has_increments = false;
+    std::optional<Sibling> shown = {};
+    std::optional<Sibling> shown_ttl = {};
+    bool is_alive = false;
+  };
+
+  const ResolvedName& resolve(std::string_view name) const;
+  uint64_t now_ms() const { return now_ms_; }
 
  private:
   friend class ElementRange;
@@ -141,14 +160,17 @@ class Elements {
 
   const ExpiryTimes& expiry() const;
   const Leaf& leaf(Index which) const;
+  void visit_stored(std::string_view name,
+                    FunctionRef<void(const Sibling&, bool is_alive)> visit) const;
 
   const DataType& type_;
   const uint64_t now_ms_;
   const Collection* const paged_ = nullptr;
-  mutable const State* state_ = nullptr;
+  const State* const state_ = nullptr;   // A packed collection as it is stored.
+  mutable std::optional<State> loaded_;  // The result of state(), if it differs from that.
+  mutable std::map<std::string, ResolvedName, std::less<>> resolved_;
 
   // For a paged collection: what has been read from its pages.
-  mutable std::optional<State> loaded_;
   /// An element is kept once, because a repeated lookup may have loaded another copy of its page.
   mutable std::map<Dot, Sibling> kept_;
 
@@ -172,10 +194,14 @@ class ElementEditor : public Elements {
   /// Writes the elements and returns how many are new. If a name is repeated, the last value wins.
   size_t put(std::span<const Element> elements);
 
+  /// Gives an element a value that the command has computed by adding to its old one, and keeps its
+  /// TTL. Returns false and does nothing unless that is to be a mergeable increment.
+  [[nodiscard]] bool put_increment(const Element& element);
+  /// Gives the increments of a field, if it has any, an expiry time, or no TTL if that is 0.
+  void renew_increments(std::string_view name, uint64_t expiry_ms);
+
   /// Removes one version or TTL record. Returns false if the command has already removed it.
-  bool erase_version(const Sibling& version) {
-    return removed_.emplace(version.dot, version).second;
-  }
+  bool erase_version(const Sibling& version);
   /// Removes an element that was found in an index. Its hidden versions are removed too, so that
   /// they do not reappear.
   void erase(const Sibling& element);
@@ -196,12 +222,15 @@ class ElementEditor : public Elements {
   // StagedKey sets these before the edit.
   bool is_new_key = false;  // True if clients do not see the key.
   bool is_partial = false;  // True if the state was read from less than a quorum.
+  Dot write;  // The writer, and a timestamp above all of the key's that no new dot is below.
+  bool merges_counters = false;
   /// If not 0, the write also gives the collection this expiry time.
   uint64_t expire_at_ms = 0;
 
  private:
   /// Returns the newest live version that it has removed, or null.
   const Sibling* erase_versions(std::string_view name);
+  void apply(const CounterEdit& edit, const NamedCounter& counter);
 
   std::map<Dot, Sibling> removed_;
   Siblings added_;

@@ -153,6 +153,9 @@ uint64_t scan_indexed(const Collection& all, uint64_t now_ms, uint64_t cursor, s
     return true;
   });
   sort_by_dot({page.siblings.data(), page.siblings.size()});
+  if (all.has_counters()) {
+    page = with_counters_resolved(page, now_ms);
+  }
   scan_page(newest_elements(page, all.type(), now_ms), cursor, SIZE_MAX, visit);
   return next_cursor;
 }
@@ -161,7 +164,8 @@ uint64_t scan_indexed(const Collection& all, uint64_t now_ms, uint64_t cursor, s
 bool may_be_compact(const Collection& all) {
   constexpr size_t kStoredBytesMax = kPositionFieldBytes + 1 + 2 * kListpackItemBytesMax;
   return all.value_bytes() <= kListpackBytesMax ||
-         (all.count() <= kCompactElementsMax && all.value_bytes() <= all.size() * kStoredBytesMax);
+         (all.count() <= kCompactElementsMax &&
+          (all.has_counters() || all.value_bytes() <= all.size() * kStoredBytesMax));
 }
 
 /// Returns false if a paged collection is certainly too large for a scan to ignore COUNT.
@@ -206,9 +210,15 @@ bool replace_seen_versions(Key& key, Element element, bool puts, ElementEditor& 
   if (!has_room_for(key, {&element, 1}, editor, limits)) {
     return false;
   }
+  // Increments would be added to the new version, so their sum becomes a version of its own.
+  if (const std::optional<Element> sum =
+          editor.is_counter(element.name) && !replaces ? editor.find(element.name) : std::nullopt) {
+    editor.put({&*sum, 1});
+  }
   // A new version has no TTL, so expired versions of the field would reappear beside it.
   editor.visit_versions(element.name, [&](const Sibling& version, bool) {
-    if (is_ttl_record(version) || !field.is_alive(key.now_ms())) {
+    if (is_ttl_record(version) || !field.is_alive(key.now_ms()) ||
+        editor.is_counter(element.name)) {
       editor.erase_version(version);
     }
   });

@@ -15,6 +15,9 @@ constexpr uint64_t kMarkerHasTtlStamp = uint64_t{1} << 63;
 
 /// This bit of the stored type means that the head includes a FieldExpiryIndex.
 constexpr uint64_t kHeadHasFieldTtls = 256;
+/// These mean that it includes the totals of counters, and that each marker ends with its value.
+constexpr uint64_t kHeadHasCounters = 512;
+constexpr uint64_t kHeadHasScopes = 1024;
 constexpr uint64_t FieldExpiryIndex::*kStoredFieldTotals[] = {
     &FieldExpiryIndex::records, &FieldExpiryIndex::orphans, &FieldExpiryIndex::retired,
     &FieldExpiryIndex::first_ms, &FieldExpiryIndex::last_ms};
@@ -64,7 +67,11 @@ pages::FileId StoredCollection::file_of(const State& state) {
 std::string StoredCollection::describe(const Collection& all) {
   std::string bytes;
   ByteWriter(&bytes).u64(all.file());
-  const uint64_t type = all.type() | (all.has_field_ttls() ? kHeadHasFieldTtls : 0);
+  const bool has_scopes = std::ranges::any_of(
+      all.expiry_markers_, [](const Sibling& marker) { return marker.value.size() != 0; });
+  const uint64_t type = all.type() | (all.has_field_ttls() ? kHeadHasFieldTtls : 0) |
+                        (all.has_counters() ? kHeadHasCounters : 0) |
+                        (has_scopes ? kHeadHasScopes : 0);
   for (const uint64_t number :
        {all.snapshot_->save(), type, all.last_page_, all.value_bytes_, all.count_, all.hidden_}) {
     ByteWriter(&bytes).varint(number);
@@ -85,8 +92,15 @@ std::string StoredCollection::describe(const Collection& all) {
       ByteWriter(&bytes).varint(all.field_expiries_.*total);
     }
   }
+  if (all.has_counters()) {
+    ByteWriter(&bytes).varint(all.counter_records_);
+    ByteWriter(&bytes).varint(all.foldable_counters_);
+  }
   for (const Sibling& marker : all.expiry_markers_) {
     put_marker(&bytes, marker);
+    if (has_scopes) {
+      ByteWriter(&bytes).sized(marker.value.bytes());
+    }
   }
   return bytes;
 }
@@ -122,8 +136,15 @@ std::optional<Collection> StoredCollection::open(const State& head, pages::PageC
       all.field_expiries_.*total = reader.varint();
     }
   }
+  if ((type & kHeadHasCounters) != 0) {
+    all.counter_records_ = reader.varint();
+    all.foldable_counters_ = reader.varint();
+  }
   while (!reader.at_end()) {
     all.expiry_markers_.push_back(take_marker(reader));
+    if ((type & kHeadHasScopes) != 0) {
+      all.expiry_markers_.back().value = Value::copied(reader.sized());
+    }
   }
   if (!reader.ok() || file == 0 || !all.type_->is_collection() || all.primary_.size() == 0) {
     return std::nullopt;

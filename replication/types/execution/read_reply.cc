@@ -63,14 +63,15 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
   outcome->detail = ElementCount{count};
   outcome->is_abridged = true;
   Sibling other;
-  if (uint64_t seed = 0; all.has_field_ttls() && count > 0) {
-    // The newest element may have expired, so another one has to show the type.
+  const bool may_hide_newest = all.has_field_ttls() || all.has_counters();
+  if (uint64_t seed = 0; may_hide_newest && count > 0) {
+    // The newest element may have expired or be a reset, so another one has to show the type.
     other = all.random_element(now_ms, &seed);
-    request.args.push_back(field_name_of(other));
+    request.args.push_back(element_of(other).name);
   }
   outcome->state = all.part_with({request.args.data(), request.args.size()});
   const Dot newest = all.primary().root().newest;
-  if (!all.has_field_ttls() && outcome->state.find(newest) == nullptr) {
+  if (!may_hide_newest && outcome->state.find(newest) == nullptr) {
     Siblings& siblings = outcome->state.siblings;
     all.primary().visit_dots(newest, newest, [&siblings](const Sibling& element) {
       siblings.push_back(element);

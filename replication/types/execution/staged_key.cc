@@ -7,6 +7,8 @@
 #include <optional>
 #include <utility>
 
+#include "replication/causal/marker_scope.h"
+#include "replication/types/collections/counters.h"
 #include "replication/types/collections/difference.h"
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/large_strings.h"
@@ -73,8 +75,8 @@ Difference difference_of_states(const State& before, const State& after) {
 /// or keeps so few of its old elements that its full state is smaller.
 std::optional<Difference> changed_elements(const StagedKey& before, const StagedKey& after) {
   const Collection* all = after.collection();
-  if (all == nullptr &&
-      (before.is_large() || !has_elements(after.head()) || strings_in(after.head()) > 0)) {
+  if (all == nullptr && (before.is_large() || !has_elements(after.head()) ||
+                         strings_in(after.head()) > 0 || has_string_counter(after.head()))) {
     return std::nullopt;
   }
   const Dot oldest =
@@ -159,6 +161,9 @@ void remove_contents(State* state, uint64_t now_ms) {
 void drop_dead_elements(State* state, uint64_t now_ms, bool keeps_markers) {
   const ExpiryTimes expiry(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
+    if (is_counter_record(sibling)) {
+      return expiry.has_expired_with_key(sibling, now_ms);
+    }
     const uint64_t at_ms = expiry.key_expiry_ms(sibling);
     return sibling.type == kTypeExpiryMarker
                ? !keeps_markers && sibling.expire_at_ms != 0 &&
@@ -186,6 +191,66 @@ void renew_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) 
   const Stamp last_expiry = stamp_at_ms(ExpiryTimes(*state).last_passed_expiry_ms(now_ms));
   set_collection_expiry(state, 0, now_ms);
   insert_marker(state, expiry_ms).ttl_stamp = std::max<Stamp>(last_expiry, 1);
+}
+
+/// Removes the overruled markers, and the elements that they have expired. Any others that they
+/// were to expire take the collection's TTL.
+void drop_overruled_markers(State* state, uint64_t now_ms) {
+  const ExpiryTimes expiry(*state);
+  const Stamp hidden_below = stamp_at_ms(expiry.last_passed_expiry_ms(now_ms));
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker
+               ? expiry.is_overruled(sibling)
+               : sibling.type != kTypeString && sibling.dot.stamp >= hidden_below &&
+                     expiry.has_expired_with_key(sibling, now_ms);
+  });
+}
+
+/// Like renew_collection_expiry(), but the marker gets a scope. Only the last passed marker stays,
+/// because a rate limiter would otherwise keep one for every window of a WAN outage.
+void set_scoped_expiry(State* state, uint64_t expiry_ms, MarkerScope scope, uint64_t now_ms) {
+  const uint64_t last_ms = ExpiryTimes(*state).last_passed_expiry_ms(now_ms);
+  erase_siblings(*state, [last_ms](const Sibling& one) {
+    return one.type == kTypeExpiryMarker && (last_ms == 0 || one.expire_at_ms != last_ms);
+  });
+  scope.seen.clear();
+  for (const CausalContext::Entry& entry : state->context.vector()) {
+    scope.seen.push_back({entry.stamp, entry.actor});
+  }
+  Sibling& marker = insert_marker(state, expiry_ms);
+  marker.ttl_stamp = std::max<Stamp>(stamp_at_ms(last_ms), 1);
+  marker.value = scope.encode();
+}
+
+/// Returns the scope of the latest TTL with this expiry time.
+MarkerScope scope_of_expiry(const State& state, uint64_t expiry_ms) {
+  MarkerScope latest;
+  for (const Sibling& one : state.siblings) {
+    if (one.type == kTypeExpiryMarker && one.expire_at_ms == expiry_ms) {
+      latest = std::ranges::max(MarkerScope::of(one), latest, {}, &MarkerScope::origin);
+    }
+  }
+  return latest;
+}
+
+/// Returns the part of a paged collection that one fold handles, and advances `cursor` to the next
+/// part. It becomes empty at the end.
+State counters_to_fold(const Collection& all, std::string* cursor) {
+  constexpr size_t kVersionsPerFold = 1024;
+  const DataType& type = data_type(all.type());
+  const size_t first = all.primary().lower_bound(*cursor);
+  const size_t last = std::min(first + kVersionsPerFold, all.primary().size());
+  const size_t end =
+      last > first ? all.primary().upper_bound(all.primary().key_at(last - 1)) : last;
+  *cursor = end < all.primary().size() ? all.primary().key_at(end) : "";
+  const std::vector<Sibling> versions = all.primary().range(first, end - first);
+  std::vector<std::string_view> names;
+  for (const Sibling& version : versions) {
+    if (is_counter_record(version)) {
+      names.push_back(type.identity(version));
+    }
+  }
+  return all.part_with(names);
 }
 
 /// Applies to `all` what a write has changed in a part of it. `read` holds the versions that the
@@ -228,10 +293,15 @@ class StagedKey::Write {
     } else {
       unlimited.emplace(pages::WorkScope::kMayBlock);
     }
-    last_expiry_ms_ = ExpiryTimes(*state_).last_passed_expiry_ms(now_ms_);
+    const ExpiryTimes expiry(*state_);
+    last_expiry_ms_ = expiry.last_passed_expiry_ms(now_ms_);
+    next_expiry_ms_ = expiry.next_expiry_ms(now_ms_);
+    overruled_expiry_ms_ = expiry.overruled_expiry_ms();
+    has_counters_ = key_.is_large() ? key_.large_->has_counters() : expiry.has_counters();
     return operation_.kind == OpKind::kSet ? set()
            : context_.edit != nullptr      ? edit_elements(*context_.edit)
            : operation_.modification == Modification::kRemoveExpiredFields ? remove_fields()
+           : operation_.modification == Modification::kTidyCounters        ? tidy_counters()
                                                                            : change_value();
   }
 
@@ -287,17 +357,47 @@ class StagedKey::Write {
 
   /// Removes expired elements before a write, unless the state may have missed a TTL change.
   void drop_expired() {
+    const uint64_t first_ms = earlier_expiry(last_expiry_ms_, overruled_expiry_ms_);
+    if (has_counters_ && first_ms != 0 && first_ms <= now_ms_) {
+      const Dot first{std::max(stamp_above_, stamp_at_ms(now_ms_)) + 1, context_.actor};
+      stamp_above_ = detach_counters(*state_, now_ms_).apply_as(first, &draft()).stamp - 1;
+    }
+    if (overruled_expiry_ms_ != 0) {
+      drop_overruled_markers(&draft(), now_ms_);
+    }
     if (last_expiry_ms_ != 0 && coverage_ != ReadCoverage::kPart) {
       drop_dead_elements(&draft(), now_ms_, /*keeps_markers=*/coverage_ != ReadCoverage::kQuorum);
+    }
+  }
+
+  /// Returns whether the markers of a collection of this type get a MarkerScope.
+  bool has_scopes(uint8_t type) const {
+    return merges_counters(context_.keyspace) && (type == kTypeHash || type == kTypeSortedSet);
+  }
+
+  /// Returns a dot above all of the key's, which none of the write's new dots is below.
+  Dot first_dot() const { return {stamp_above_ + 1, context_.actor}; }
+
+  /// Gives an edited collection its scoped marker. `held` is the scope of its previous TTL, and
+  /// `expire_at_ms` is 0 unless the edit sets another.
+  void mark_edit(MarkerScope held, bool is_new, uint64_t expire_at_ms) {
+    if (expire_at_ms != 0) {
+      set_scoped_expiry(&draft_, expire_at_ms, {first_dot(), is_new}, now_ms_);
+    } else if (is_new && !context_.limits.is_hint) {
+      // A collection that was deleted must not take an older TTL that this replica has not seen.
+      const bool was_deleted = last_expiry_ms_ == 0 && !draft_.context.vector().empty();
+      set_scoped_expiry(&draft_, 0, {was_deleted ? first_dot() : Dot(), true}, now_ms_);
+    } else if (!is_new && (next_expiry_ms_ != 0 || overruled_expiry_ms_ != 0)) {
+      set_scoped_expiry(&draft_, next_expiry_ms_, std::move(held), now_ms_);
     }
   }
 
   /// Removes the TTL of a collection that has ceased to exist, or it would apply to elements added
   /// later. Where writes merge it leaves a marker, so that an older EXPIRE that this replica has
   /// not seen does not apply to the key's next collection either.
-  void end_collection() {
+  void end_collection(uint8_t type) {
     set_collection_expiry(&draft(), 0, now_ms_);
-    if (context_.merges) {
+    if (context_.merges && !has_scopes(type)) {
       insert_marker(&draft_, 0);
     }
   }
@@ -309,11 +409,12 @@ class StagedKey::Write {
     const bool keeps_expired =
         coverage_ == ReadCoverage::kPart || (type == kTypeHash && has_field_ttls());
     erase_siblings(draft(), [&](const Sibling& sibling) {
-      return sibling.type == kTypeExpiryMarker ? !keeps_expired && !context_.merges
-                                               : !keeps_expired || sibling.type != type;
+      return sibling.type == kTypeExpiryMarker
+                 ? !keeps_expired && !context_.merges
+                 : (!keeps_expired && !is_counter_record(sibling)) || sibling.type != type;
     });
     if (has_ttl) {
-      end_collection();
+      end_collection(type);
     }
   }
 
@@ -334,7 +435,7 @@ class StagedKey::Write {
   /// Executes a string command, DEL or TTL change.
   Outcome change_value() {
     using Effect = Mutation::Effect;
-    const bool is_lock = acquires_lock(operation_);
+    const bool is_lock = acquires_lock(operation_) && !merges_counters(context_.keyspace);
     // SET NX must see the key until it has expired by every node's clock.
     const Resolution seen(*state_, context_.keyspace, operation_.key,
                           is_lock ? context_.time.earliest_now_ms : now_ms_, *context_.resolve);
@@ -351,6 +452,7 @@ class StagedKey::Write {
       // does not believe that it holds a lock.
       return {};
     }
+    const bool is_counter = has_counters_ && has_string_counter(*state_);
     bool changes_elements = false;
     if (mutation.effect == Effect::kRegister) {
       outcome.effects |= exists ? 0 : effect::kCreated;
@@ -366,25 +468,124 @@ class StagedKey::Write {
     } else {
       return std::move(outcome);
     }
-    outcome.dot = changes_elements ? change_collection(mutation) : store_string(mutation);
+    const bool is_increment = operation_.modification == Modification::kIncrement ||
+                              operation_.modification == Modification::kIncrementByFloat;
+    if (is_increment && context_.merges_counters) {
+      outcome.dot = store_increment(mutation, exists);
+    } else if (is_counter && mutation.effect == Effect::kKeepSiblings) {
+      outcome.dot = renew_counter({stamp_above_ + 1, mutation.expire_at_ms});
+    } else {
+      outcome.dot =
+          changes_elements && !is_counter ? change_collection(mutation) : store_string(mutation);
+    }
     return std::move(outcome);
+  }
+
+  /// Stores an increment of a string as a counter record. `mutation` has the resulting value.
+  Dot store_increment(const Mutation& mutation, bool exists) {
+    const Stamp stamp = stamp_above_ + 1;
+    const ExactSum step = string_counter_step(*state_, mutation.value.bytes(), now_ms_);
+    const CounterTtl ttl =
+        exists ? string_counter_ttl(*state_, now_ms_)
+               : CounterTtl{mutation.expire_at_ms != 0 ? stamp : 0, mutation.expire_at_ms};
+    const CounterEdit edit =
+        string_counter(*state_).increment({stamp, context_.actor}, step, ttl, now_ms_);
+    edit.apply_to(&final_draft());
+    const Dot dot = store_counter();
+    if (ttl.expire_at_ms == 0 || !has_increments_without_ttl(key_.head(), now_ms_)) {
+      return dot;
+    }
+    state_ = &key_.head();
+    stamp_above_ = dot.stamp;
+    return renew_counter(ttl);
+  }
+
+  /// Changes the TTL of a string that has counter records.
+  Dot renew_counter(const CounterTtl& ttl) {
+    const CounterEdit edit = string_counter(*state_).renew(ttl, now_ms_);
+    State& state = final_draft();
+    erase_siblings(state, [this](const Sibling& sibling) { return sibling.expired(now_ms_); });
+    for (Sibling& sibling : state.siblings) {
+      if (sibling.type == kTypeString && sibling.ttl_set_at() < ttl.set_at) {
+        sibling.expire_at_ms = ttl.expire_at_ms;
+        sibling.ttl_stamp = ttl.set_at;
+      }
+    }
+    edit.apply_to(&state);
+    return store_counter();
+  }
+
+  /// Stores the draft of a string with counter records, without the remains of any collection.
+  Dot store_counter() {
+    erase_siblings(draft_, [](const Sibling& sibling) {
+      return sibling.type != kTypeString && sibling.type != kTypeCounter;
+    });
+    drop_pages();
+    last_expiry_ms_ = 0;
+    return store_elements(/*replaces=*/false);
+  }
+
+  /// Executes Modification::kTidyCounters.
+  Outcome tidy_counters() {
+    Outcome outcome;
+    if (operation_.value.size() == 0) {
+      outcome.applied = has_increments_without_ttl(*state_, now_ms_);
+      outcome.dot = outcome.applied ? renew_counter(string_counter_ttl(*state_, now_ms_)) : Dot();
+      return outcome;
+    }
+    std::optional<CounterFold> fold = decode_fold(operation_.value.bytes());
+    if (!fold) {
+      return failure(OutcomeCode::kStorageFailed);
+    }
+    if (!includes_context(key_.head().context, fold->gathered) ||
+        (key_.is_large() && key_.large_->is_fully_expired(now_ms_))) {
+      return outcome;
+    }
+    if (paged_ != nullptr) {
+      draft_ = counters_to_fold(*paged_, &fold->cursor);
+      read_ = draft_.siblings;
+      outcome.value = Value::copied(fold->cursor);
+      outcome.has_value = !fold->cursor.empty();
+    }
+    outcome.applied = fold_counters(fold->stable, &draft(), now_ms_);
+    if (outcome.applied) {
+      last_expiry_ms_ = 0;  // This write has not removed what the key's TTL has expired.
+      outcome.dot = store_elements(/*replaces=*/false);
+    }
+    return outcome;
+  }
+
+  /// Returns the records that a write which removes the whole collection must leave behind.
+  Siblings resets_of_collection(uint8_t type) const {
+    return has_counters_ ? counter_resets(key_.full_state(), type) : Siblings();
   }
 
   /// Returns whether a key that looks expired has data that an unseen TTL change could bring back.
   bool may_revive() {
     drop_expired();
-    return has_field_ttls() || (coverage_ == ReadCoverage::kPart && key_size(*state_).elements > 0);
+    const auto is_data = [](const Sibling& one) {
+      return one.type != kTypeExpiryMarker && !is_counter_reset(one);
+    };
+    return has_field_ttls() ||
+           (coverage_ == ReadCoverage::kPart && std::ranges::any_of(state_->siblings, is_data));
   }
 
   /// On a collection, DEL removes only the elements that were read, so concurrent additions
   /// survive, and a TTL change only replaces the TTL marker.
   Dot change_collection(const Mutation& mutation) {
+    const bool deletes = mutation.effect == Mutation::Effect::kDelete;
+    const uint8_t type = key_.is_large() ? key_.large_->type() : key_size(*state_).type;
+    const Siblings resets = deletes ? resets_of_collection(type) : Siblings();
     State& state = final_draft();
     drop_expired();
-    if (mutation.effect == Mutation::Effect::kDelete) {
+    if (deletes) {
       drop_pages();
       remove_contents(&state, now_ms_);
-      end_collection();
+      end_collection(type);
+      state.siblings.insert(state.siblings.end(), resets.begin(), resets.end());
+    } else if (has_scopes(type)) {
+      const bool has_copies = paged_ == nullptr && copy_counters(&state, now_ms_);
+      set_scoped_expiry(&state, mutation.expire_at_ms, {first_dot(), has_copies}, now_ms_);
     } else if (context_.merges) {
       renew_collection_expiry(&state, mutation.expire_at_ms, now_ms_);
     } else {
@@ -395,6 +596,8 @@ class StagedKey::Write {
 
   /// Executes the edit of a Command.
   Outcome edit_elements(const ElementEdit& edit) {
+    MarkerScope held =
+        has_scopes(edit.type) ? scope_of_expiry(*state_, next_expiry_ms_) : MarkerScope();
     drop_expired();
     const std::optional<Sibling> collection = live_collection();
     const Sibling* old = collection ? &*collection : winner(*state_, now_ms_);
@@ -421,6 +624,11 @@ class StagedKey::Write {
                                              : ElementEditor(*state_, edit.type, now_ms_);
     editor.is_new_key = !exists;
     editor.is_partial = coverage_ == ReadCoverage::kPart;
+    editor.write = first_dot();
+    editor.merges_counters = context_.merges_counters;
+    if (edit.replaces) {
+      editor.added() = resets_of_collection(edit.type);
+    }
     Outcome outcome;
     outcome.applied = edit.apply(editor, context_.limits);
     // A removal that found only expired versions reports no change, but must still be stored.
@@ -432,7 +640,9 @@ class StagedKey::Write {
                                       ? editor.expire_at_ms
                                       : context_.expiry_or_default(editor.expire_at_ms);
     if (!has_collection) {
-      end_collection();
+      end_collection(edit.type);
+    } else if (has_scopes(edit.type)) {
+      mark_edit(std::move(held), !exists || edit.replaces, expire_at_ms);
     } else if (expire_at_ms != 0) {
       set_collection_expiry(&draft_, expire_at_ms, now_ms_);
     }
@@ -495,7 +705,7 @@ class StagedKey::Write {
   Dot store_string(const Mutation& mutation) {
     state_ = &key_.head();
     State& state = final_draft();
-    Dot dot{stamp_above_ + 1, context_.actor};
+    Dot dot = after_counter_reset(state, first_dot());
     if (mutation.effect != Mutation::Effect::kKeepSiblings) {
       const bool has_value = mutation.effect == Mutation::Effect::kRegister;
       // Where writes merge, an inherited TTL keeps the time at which it was set.
@@ -568,9 +778,12 @@ class StagedKey::Write {
   const StagingContext& context_;
   const uint64_t now_ms_;
   const ReadCoverage coverage_;
-  const Stamp stamp_above_;  // The write's timestamps must be higher.
+  Stamp stamp_above_;  // The write's timestamps must be higher.
   /// The collection's most recent expiry time that has already passed, or 0 if there is none.
   uint64_t last_expiry_ms_ = 0;
+  uint64_t next_expiry_ms_ = 0;
+  uint64_t overruled_expiry_ms_ = 0;  // See ExpiryTimes for both.
+  bool has_counters_ = false;
 
   /// The versions that the write works on: the key's own state, or `draft_` once that differs.
   const State* state_;
@@ -717,7 +930,8 @@ Outcome StagedKey::evict(const Operation& operation, const StagingContext& conte
   }
   State state = head();
   outcome.applied = true;
-  outcome.dot = {std::max(context.stamp_above, state.highest_stamp()) + 1, context.actor};
+  outcome.dot = after_counter_reset(
+      state, {std::max(context.stamp_above, state.highest_stamp()) + 1, context.actor});
   apply_eviction(state, outcome.dot);
   *this = StagedKey(std::move(state));
   return outcome;
@@ -737,7 +951,7 @@ Outcome StagedKey::put_version(const Operation& operation, const StagingContext&
   }
   const Stamp above =
       std::max({context.stamp_above, state.highest_stamp(), operation.context.highest_stamp()});
-  outcome.dot = {above + 1, context.actor};
+  outcome.dot = after_counter_reset(state, {above + 1, context.actor}, &operation.context, now_ms);
   const NewVersion version{outcome.dot,
                            operation.has_flag(op_flag::kKeepExpiry)
                                ? kept_expiry_ms(state, context.keyspace, now_ms)

@@ -51,6 +51,7 @@ struct StagingContext {
   /// True if other replicas may change the key without this node's knowledge, because quorums are
   /// sloppy or local. A TTL change then leaves the value alone, and strings are not split.
   bool merges = false;
+  bool merges_counters = false;  // True if increments are stored as counter records.
   ReadCoverage coverage = ReadCoverage::kQuorum;
 
   /// Returns `expire_at_ms` or, if that is 0, the expiry time that the keyspace gives to new keys.

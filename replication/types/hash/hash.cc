@@ -146,9 +146,14 @@ size_t dispose_of_expired(uint64_t until_ms, bool retires, State* state) {
   if (retires) {
     for (const std::string_view name : due) {
       // The record keeps its timestamps, so it overrides no write that the original did not.
-      FieldTtl retired = *fields.find(name)->ttl();
+      const ResolvedField& field = *fields.find(name);
+      FieldTtl retired = *field.ttl();
       retired.expire_at_ms = kRetiredFieldMs;
       state->siblings.push_back(new_ttl_record(name, retired));
+      if (const Counter* counter = field.counter()) {
+        const auto retire = [](CounterTtl old) { return CounterTtl{old.set_at, kRetiredFieldMs}; };
+        counter->rewrite(retire, until_ms).apply_to(state);
+      }
     }
   }
   return due.size();
@@ -211,7 +216,9 @@ bool Hash::update(
     if (!has_room_for(key_, {&field, 1}, editor, limits)) {
       return false;
     }
-    put_fields_keeping_ttls({&field, 1}, editor);
+    if (!editor.put_increment(field)) {
+      put_fields_keeping_ttls({&field, 1}, editor);
+    }
     return true;
   });
 }
@@ -264,6 +271,11 @@ int64_t Hash::expire(Names names, int64_t time, uint64_t conditions,
       results->push_back(result_of_expire(time, conditions, current, wanted));
       if (results->back() >= field_result::kChanged) {
         changed[name] = wanted;
+      }
+    }
+    for (const auto& [name, at_ms] : changed) {
+      if (at_ms != field_result::kMissing) {
+        editor.renew_increments(name, at_ms == kNoFieldTtl ? 0 : static_cast<uint64_t>(at_ms));
       }
     }
     store_field_times(changed, editor);

@@ -313,7 +313,9 @@ SortedSet::Added SortedSet::add(std::span<const ScoredMember> members, uint64_t 
     if (elements.empty() || !has_room_for(key_, elements, editor, limits)) {
       return false;
     }
-    editor.put(elements);
+    if ((flags & score_flag::kIncrement) == 0 || !editor.put_increment(elements.front())) {
+      editor.put(elements);
+    }
     return true;
   });
   return result;

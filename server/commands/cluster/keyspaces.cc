@@ -29,7 +29,8 @@ void change_keyspaces(Call& call, const session::KeyspaceRequest& change) {
 void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   const bool has_leader_site = !keyspace.leader_datacenter.empty();
   reply.map(7 + (keyspace.together ? 1 : 0) + (keyspace.scope ? 1 : 0) + (has_leader_site ? 1 : 0) +
-            (keyspace.evict.has_value() ? 1 : 0) + (keyspace.sloppy.has_value() ? 1 : 0));
+            (keyspace.evict.has_value() ? 1 : 0) + (keyspace.sloppy.has_value() ? 1 : 0) +
+            (keyspace.merges_counters ? 1 : 0));
   session::write_text_field(reply, "pattern", key_name(keyspace.pattern));
   session::write_number_field(reply, "n", keyspace.replicas);
   session::write_number_field(reply, "r", keyspace.read);
@@ -51,6 +52,9 @@ void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   }
   if (keyspace.sloppy.has_value()) {
     session::write_text_field(reply, "sloppy", *keyspace.sloppy ? "on" : "off");
+  }
+  if (keyspace.merges_counters) {
+    session::write_text_field(reply, "counters", "merge");
   }
 }
 
@@ -217,7 +221,8 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
                 "followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
                "[TTL milliseconds] [TOGETHER parts] [QUORUM-SCOPE <GLOBAL | LOCAL>] "
-               "[LEADER-DATACENTER name] [EVICT <ON | OFF>] [SLOPPY <ON | OFF>]",
+               "[LEADER-DATACENTER name] [EVICT <ON | OFF>] [SLOPPY <ON | OFF>] "
+               "[COUNTERS <EXACT | MERGE>]",
      .audited = true},
 };
 

@@ -27,8 +27,9 @@ resp::ReplyWriter& thread_writer() {
   return writer;
 }
 
-/// Sets what an operation says about a command besides its bytes.
-Operation describe(const KeyRef& key, bool is_write, const CommandSpec* spec,
+/// Sets what an operation says about a command besides its bytes. `mergeable` is the command
+/// if it is a mergeable write, and otherwise null.
+Operation describe(const KeyRef& key, bool is_write, const CommandSpec* mergeable,
                    std::span<const std::string_view> args) {
   Operation operation;
   operation.key = key;
@@ -38,9 +39,11 @@ Operation describe(const KeyRef& key, bool is_write, const CommandSpec* spec,
   }
   operation.kind = OpKind::kModify;
   operation.modification = Modification::kCommand;
-  if (spec != nullptr && session::is_mergeable_write(*spec, args)) {
-    operation.flags =
-        op_flag::kMergeable | (session::adds_data(*spec, args) ? op_flag::kAddsFirst : 0);
+  if (mergeable != nullptr) {
+    const bool adds =
+        session::adds_data(*mergeable, args) &&
+        (session::is_mergeable_write(*mergeable, args) || session::is_increment(*mergeable));
+    operation.flags = op_flag::kMergeable | (adds ? op_flag::kAddsFirst : 0);
   }
   return operation;
 }
@@ -54,8 +57,13 @@ types::Command current_command(Call& call) {
 
 Operation describe_current(Call& call) {
   const CommandSpec& spec = call.spec();
-  return describe(call.key(static_cast<size_t>(spec.keys.first)), spec.has(CommandFlag::kWrite),
-                  &spec, call.args());
+  const bool is_write = spec.has(CommandFlag::kWrite);
+  return describe(
+      call.key(static_cast<size_t>(spec.keys.first)), is_write,
+      is_write && call.hub().gateway().is_mergeable(call.session().database(), spec, call.args())
+          ? &spec
+          : nullptr,
+      call.args());
 }
 
 resp::ReplyElement first_reply_element(const Outcome& outcome) {
@@ -241,9 +249,10 @@ types::Command new_command(Call& call) {
 
 Operation operation_for(const KeyRef& key, const types::Command& command) {
   const CommandSpec* spec = find_command_by_full_name(command.name);
+  const std::span<const std::string_view> args(command.args.data(), command.args.size());
   Operation operation = describe(
-      key, spec != nullptr ? spec->has(CommandFlag::kWrite) : find_step(command.name)->writes, spec,
-      {command.args.data(), command.args.size()});
+      key, spec != nullptr ? spec->has(CommandFlag::kWrite) : find_step(command.name)->writes,
+      spec != nullptr && session::is_mergeable_write(*spec, args) ? spec : nullptr, args);
   std::string bytes;
   types::encode_command(command, &bytes);
   operation.value = Value::taken(std::move(bytes));

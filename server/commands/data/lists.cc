@@ -371,6 +371,7 @@ constexpr CommandSpec kListsCommands[] = {
      .summary = "Returns a range of elements from a list.",
      .syntax = "key start stop"},
     {.name = "lrem",
+     .id = CommandId::kLrem,
      .on_key = lrem,
      .arity = 4,
      .flags = {CommandFlag::kWrite},

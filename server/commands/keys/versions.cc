@@ -205,6 +205,9 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   const State& state = joined ? *joined : read.state;
   std::vector<Sibling> shown = live_strings(state, now_ms);
   if (const auto collection = types::collection_of(state, now_ms); collection) {
+    if (has_string_counter(state) && !shown.empty()) {
+      shown.pop_back();  // The counter includes the newest version.
+    }
     shown.push_back(*collection);
     // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
     // and keeps its value.
@@ -219,8 +222,9 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
 }
 
 /// Returns the live versions of one field or member.
-std::vector<Sibling> versions_of_field(const State& state, std::string_view field,
+std::vector<Sibling> versions_of_field(const State& stored, std::string_view field,
                                        uint64_t now_ms) {
+  const State state = types::with_counters_resolved(stored, now_ms);
   std::vector<Sibling> shown;
   const auto collection = types::collection_of(state, now_ms);
   const ExpiryTimes expiry_times(state);
@@ -466,6 +470,7 @@ struct KeyDescription {
   std::optional<uint64_t> elements;  // Set if a whole collection is described.
   std::vector<Sibling> versions;     // Oldest first, and empty for a whole collection.
   std::vector<FieldConflict> conflicts;
+  std::vector<CounterShare> shares;    // The unexpired increments of a mergeable counter.
   bool are_conflicts_unknown = false;  // True if the collection was too large to search.
   bool is_strict = true;               // See Outcome::strict.
   ClientContext context;
@@ -536,7 +541,9 @@ std::string KeyDescription::summary() const {
       return subject +
              (is_field || context.empty() ? " does not exist." : " was deleted or has expired.");
     case 1:
-      return subject + " has one version.";
+      return subject + (shares.empty() ? " has one version."
+                                       : " is a mergeable counter: its last written value plus the "
+                                         "increments of each site.");
     case 2:
       return subject + " has 2 versions, because neither writer had seen the other's value.";
     default:
@@ -626,6 +633,47 @@ std::optional<InspectOptions> inspect_options(Call& call) {
   return args.checked(options);
 }
 
+/// Returns the unexpired increments of a string, or of a field if one is given.
+std::vector<CounterShare> live_shares(const State& state, std::optional<std::string_view> field,
+                                      uint64_t now_ms) {
+  const ExpiryTimes expiry(state);
+  ResolvedField resolved(kTypeHash, field.value_or(""));
+  for (const Sibling& sibling : state.siblings) {
+    const bool is_named = sibling.type == kTypeHash || sibling.type == kTypeSortedSet;
+    if (field ? is_named && types::element_of(sibling).name == *field
+              : sibling.type == kTypeCounter) {
+      resolved.add(sibling, expiry.has_expired_with_key(sibling, now_ms));
+    }
+  }
+  std::vector<CounterShare> shares = resolved.counter()->shares();
+  std::erase_if(shares, [now_ms](const auto& share) { return share.span.ttl.has_passed(now_ms); });
+  return shares;
+}
+
+/// Adds up the increments by site and node. Both are empty for those of retired writers.
+void write_contributions(report::MapWriter& map, std::span<const CounterShare> shares,
+                         const session::RingView& ring) {
+  std::map<std::pair<std::string, std::string>, ExactSum> sums;
+  const auto add = [&sums](const std::string& site, const std::string& node, const ExactSum& sum) {
+    ExactSum& total = sums[{site, node}];
+    total = total + sum;
+  };
+  for (const CounterShare& share : shares) {
+    const membership::Member* writer = ring.member_of(share.span.actor);
+    writer != nullptr
+        ? add(writer->datacenter, ring.name_of(writer->id), share.amount() - share.carried)
+        : add("", "", share.amount() - share.carried);
+    if (share.carried != ExactSum()) {
+      add("", "", share.carried);
+    }
+  }
+  map.maps("contributions", sums, [](report::MapWriter& entry, const auto& sum) {
+    entry.text("datacenter", sum.first.first);
+    entry.text("node", sum.first.second);
+    entry.text("amount", types::counter_text(sum.second));
+  });
+}
+
 KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_view> field,
                             uint64_t now_ms) {
   const std::vector<Sibling> of_key = versions_shown(outcome, now_ms);
@@ -641,6 +689,7 @@ KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_vi
   if (field) {
     key.versions = versions_of_field(outcome.state, *field, now_ms);
   }
+  key.shares = live_shares(outcome.state, field, now_ms);
   key.context = context_shown(outcome, key.versions);
   if (field) {
     return key;
@@ -653,7 +702,8 @@ KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_vi
   if (traits.has_fields && traits.has_values) {
     key.are_conflicts_unknown = outcome.is_abridged || key.elements > kSearchedElementsMax;
     if (!key.are_conflicts_unknown) {
-      key.conflicts = find_field_conflicts(outcome.state, type, now_ms);
+      key.conflicts =
+          find_field_conflicts(types::with_counters_resolved(outcome.state, now_ms), type, now_ms);
     }
   }
   return key;
@@ -692,6 +742,7 @@ void write_key_description(Call& call, KeyDescription key, const InspectOptions&
     entry.number("size", value.size());
     entry.text("value", value.substr(std::min(options.offset, value.size()), options.length));
   });
+  write_contributions(map, key.shares, ring);
   const auto listed =
       std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
   map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {

@@ -149,12 +149,17 @@ std::string RingView::name_of(NodeId id) const {
   return member != nullptr && !member->name.empty() ? member->name : membership::id_text(id);
 }
 
-std::string RingView::writer_of(ActorId actor) const {
+const membership::Member* RingView::member_of(ActorId actor) const {
   const auto matches = [actor](const auto& member) { return may_be_actor_of(member.id, actor); };
   if (cluster == nullptr || std::ranges::count_if(cluster->members, matches) != 1) {
-    return {};
+    return nullptr;
   }
-  return name_of(std::ranges::find_if(cluster->members, matches)->id);
+  return &*std::ranges::find_if(cluster->members, matches);
+}
+
+std::string RingView::writer_of(ActorId actor) const {
+  const membership::Member* member = member_of(actor);
+  return member != nullptr ? name_of(member->id) : std::string();
 }
 
 RingView ring_view(Call& call) {

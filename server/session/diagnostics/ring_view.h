@@ -44,6 +44,8 @@ struct RingView {
   bool is_up(NodeId id) const;
   /// Returns the member's name, or its id if it is unnamed or not a member.
   std::string name_of(NodeId id) const;
+  /// Returns the member that writes as `actor`, or null if that is unknown.
+  const membership::Member* member_of(ActorId actor) const;
   /// Returns the name of the member that writes as `actor`, or an empty string if that is unknown.
   std::string writer_of(ActorId actor) const;
 };

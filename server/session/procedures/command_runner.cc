@@ -234,6 +234,16 @@ class LeaderProcedure final : public Procedure {
   bool are_keys_open_ = false;
 };
 
+/// Returns whether a call has a key besides the only one that its script has declared.
+bool names_other_key(const ProcedureCommand& script, const commands::CommandSpec& spec,
+                     std::span<const std::string_view> args) {
+  std::string_view declared;
+  commands::for_each_key(*script.spec, script.args, [&](size_t i) { declared = script.args[i]; });
+  bool is_other = false;
+  commands::for_each_key(spec, args, [&](size_t i) { is_other |= args[i] != declared; });
+  return is_other;
+}
+
 }  // namespace
 
 CommandRunner::CommandRunner(SessionHub& hub, const ProcedureRequest& request, Session* client,
@@ -568,10 +578,22 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
   pending_ = &spec;
   result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
   commands::CommandHandler handler = spec.run;
+  const std::span<const std::string_view> args =
+      lua_ != nullptr ? lua_->arguments() : command().args;
   if (!is_atomic()) {
     if (is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite) && !is_per_key(spec)) {
       handler = run_as_procedure;
     }
+  } else if (request_.only_merges && is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite) &&
+             !is_mergeable_write(spec, args) && !is_counter_write(spec, args)) {
+    if (names_other_key(command(), spec, args)) {
+      result_.status = ProcedureResult::Status::kUsesOtherKey;
+      return;
+    }
+    return result_.refuse(
+        "ERR '" + std::string(spec.name) +
+        "' is not a mergeable write, so a script or transaction on one key with COUNTERS merge "
+        "cannot use it, nothing was applied; send it separately, or use a key in another keyspace");
   } else if (publishes(spec)) {
     handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
   } else if (!is_on_keys(spec) && spec.needs_cluster) {

@@ -253,6 +253,10 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
     result_.refuse("ERR a script cannot inspect single replicas, nothing was applied");
   }
   count_key(operation.key);
+  if (request_.only_merges && hashes_.back() != hashes_.front() &&
+      result_.status == ProcedureResult::Status::kDone) {
+    result_.status = ProcedureResult::Status::kUsesOtherKey;
+  }
   const std::optional<KeyRef> full = open_full_key(operation.key, /*may_wait=*/true);
   if (!full || (has_overlay_ && is_write(operation.kind) && !overlay_.note_write(*keys_, *full))) {
     return std::nullopt;

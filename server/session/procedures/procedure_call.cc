@@ -201,8 +201,7 @@ void run_as_procedure(Call& call) {
   command.args = input->queue.args_of(0);
   const bool is_exclusive = command.script && is_observed(session);
   input->request.commands.push_back(std::move(command));
-  Footprint footprint;
-  footprint.add(call.hub().gateway().layout(), session.database(), call.spec(), call.args());
+  const Footprint footprint = footprint_of(session, call.spec(), call.args());
   call.start(std::make_unique<ProcedureCall>(session, std::move(input), footprint, is_exclusive));
 }
 
@@ -233,6 +232,7 @@ void ProcedureCall::start(Call& call) {
   if (!hub_.settings().renames.empty() && std::ranges::any_of(request.commands, is_script)) {
     request.renames = hub_.settings().renames;
   }
+  request.only_merges = footprint_.only_merges;
   stamp_request(call, &request);
   const bool has_computed_keys =
       std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {
@@ -389,8 +389,8 @@ bool ProcedureCall::is_bare_read() const {
 /// Returns whether the request has only reads and writes that need no leader.
 bool ProcedureCall::is_mergeable() const {
   return input_->request.watched.empty() &&
-         std::ranges::all_of(input_->request.commands, [](const ProcedureCommand& command) {
-           return is_mergeable_write(*command.spec, command.args) ||
+         std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
+           return hub_.gateway().is_mergeable(command.database, *command.spec, command.args) ||
                   is_pure_read(*command.spec, command.args);
          });
 }
@@ -411,12 +411,13 @@ bool ProcedureCall::is_sloppy() const {
 OpFlags ProcedureCall::leaderless_flags() const {
   const auto& commands = input_->request.commands;
   if (!footprint_.is_one_key || commands.empty() ||
-      !(footprint_.is_local || (is_sloppy() && is_mergeable()))) {
+      !(footprint_.is_local || footprint_.only_merges || (is_sloppy() && is_mergeable()))) {
     return 0;
   }
   const auto is_versioned = [](const ProcedureCommand& one) { return is_on_versions(*one.spec); };
-  return op_flag::kMergeable |
-         (adds_data(*commands.front().spec, commands.front().args) ? op_flag::kAddsFirst : 0) |
+  const ProcedureCommand& first = commands.front();
+  const bool adds = first.script ? !first.script->reads_only : adds_data(*first.spec, first.args);
+  return op_flag::kMergeable | (adds ? op_flag::kAddsFirst : 0) |
          (std::ranges::all_of(commands, is_versioned) ? op_flag::kVersioned : 0);
 }
 
@@ -566,6 +567,10 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
       }
       migrating_ = std::move(result.unavailable);
       return continue_as_first(call, &ProcedureCall::resend);
+    case kUsesOtherKey:
+      footprint_.is_one_key = footprint_.is_local = false;
+      input_->request.only_merges = footprint_.only_merges = false;
+      return continue_as_first(call, &ProcedureCall::repeat);
     case kRefused:
       // A command on one key is a procedure only because it follows one.
       return input_->request.is_pipeline || (is_bare_per_key() && footprint_.keys == 1)

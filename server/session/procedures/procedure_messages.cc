@@ -73,7 +73,8 @@ void request_fields(auto& io, codec::Of<ProcedureRequest> auto& request) {
   io(request.position.id, request.position.predecessor, request.layout_digest);
   io(request.wanted_changes, request.seed, request.databases);
   io.flags(request.is_first, request.position.is_ordered, request.needs_overlay,
-           request.is_transaction, request.is_pipeline, request.traces, request.no_touch);
+           request.is_transaction, request.is_pipeline, request.traces, request.no_touch,
+           request.only_merges);
   io(request.user_name, request.user_rules, request.migrated, request.watched);
   const auto rename_fields = [&io](auto& rename) {
     auto& [original, name] = rename;

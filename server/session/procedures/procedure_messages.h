@@ -95,6 +95,7 @@ struct ProcedureRequest {
   bool needs_overlay = false;
   bool is_transaction = false;
   bool is_pipeline = false;  // See Transaction::is_pipeline().
+  bool only_merges = false;  // See Footprint::only_merges.
   /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
   bool traces = false;
   uint16_t databases = 0;  // The number of databases at the client's node.
@@ -164,7 +165,9 @@ struct ProcedureResult {
     /// answered.
     kResend,
     kKeysMigrate,  // The request must be sent again after its `unavailable` keys have migrated.
-    kRefused,      // The request cannot run atomically; see `error`.
+    /// A request with `only_merges` has used a second key, and must be sent again to the leader.
+    kUsesOtherKey,
+    kRefused,  // The request cannot run atomically; see `error`.
     /// A script that declared no keys was running on the client's node and tried to access the key
     /// in `unavailable`. It must start again at that key's partition leader. This status is never
     /// sent over the network.

@@ -146,6 +146,14 @@ void plan_locally(Session& session, QueuePlan* plan) {
   plan->runs_key_by_key = !plan->footprint.is_local;
 }
 
+/// Lets a script or transaction that names one key run without a leader if its counters merge.
+void plan_for_counters(const StoreGateway& gateway, Footprint* footprint) {
+  if (merges_counters(gateway.keyspace_of(footprint->home))) {
+    footprint->is_one_key = footprint->only_merges = true;
+    footprint->is_local = gateway.has_local_scope(footprint->home);
+  }
+}
+
 /// Returns whether a standalone command can be sent to a group's leader for atomic execution.
 /// Blocking commands and the versioned commands (DGET, DPUT and so on) cannot.
 bool suits_procedure(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
@@ -171,7 +179,7 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
                                  std::span<const std::string_view> args) {
   Footprint footprint;
   if (spec.id != commands::CommandId::kExec) {
-    footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
+    footprint = footprint_of(session, spec, args);
   } else if (session.watches().empty() && session.transaction().is_self_contained() &&
              session.transaction().queued_bytes() < kLargeValueBytes) {
     QueuePlan plan = plan_segment(session, 0);
@@ -185,9 +193,11 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
 
 bool may_cross_wan(Session& session, const commands::CommandSpec& spec,
                    std::span<const std::string_view> args) {
+  if (is_script_call(spec)) {
+    return !footprint_of(session, spec, args).is_local;
+  }
   if (spec.id != commands::CommandId::kExec) {
     return spec.id == commands::CommandId::kWait || spec.id == commands::CommandId::kWaitaof ||
-           is_script_call(spec) ||
            (is_on_keys(spec) && !stays_in_site(session, session.database(), spec, args));
   }
   bool crosses = !session.watches().empty();
@@ -207,7 +217,22 @@ QueuePlan plan_segment(Session& session, size_t start) {
         return uses_only(entry.second, home.database, home.key);
       });
   plan_locally(session, &plan);
+  if (plan.footprint.is_one_key && session.watches().empty()) {
+    plan_for_counters(session.hub().gateway(), &plan.footprint);
+  }
   return plan;
+}
+
+Footprint footprint_of(Session& session, const commands::CommandSpec& spec,
+                       std::span<const std::string_view> args) {
+  const StoreGateway& gateway = session.hub().gateway();
+  Footprint footprint;
+  footprint.add(gateway.layout(), session.database(), spec, args);
+  if (is_script_call(spec) && footprint.is_one_group() &&
+      uses_only({&spec, args, session.database()}, session.database(), footprint.home.key)) {
+    plan_for_counters(gateway, &footprint);
+  }
+  return footprint;
 }
 
 Need choose_lane(Session& session, const commands::CommandSpec& spec,
@@ -222,7 +247,7 @@ bool stays_in_site(Session& session, uint8_t database, const commands::CommandSp
                    std::span<const std::string_view> args) {
   const StoreGateway& gateway = session.hub().gateway();
   if (!gateway.has_several_sites() ||
-      !(is_pure_read(spec, args) || is_mergeable_write(spec, args))) {
+      !(is_pure_read(spec, args) || gateway.is_mergeable(database, spec, args))) {
     return false;
   }
   bool are_local = true;

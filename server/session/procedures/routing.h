@@ -47,6 +47,10 @@ struct QueuePlan {
 /// MULTI queue. The plan points into the queue, which must outlive it.
 QueuePlan plan_segment(Session& session, size_t start);
 
+/// Returns the footprint of a command outside a transaction.
+Footprint footprint_of(Session& session, const commands::CommandSpec& spec,
+                       std::span<const std::string_view> args);
+
 /// Decides how to run a command. Returns run_as_procedure to have a partition leader run it
 /// atomically, the command's own handler to run it directly, or null if it must wait for earlier
 /// commands of the connection.

@@ -38,6 +38,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
       return {"setbit"};
     case Modification::kCommand:
     case Modification::kRemoveExpiredFields:
+    case Modification::kTidyCounters:
     case Modification::kProcedure:
     case Modification::kMigrate:
     case Modification::kSplitString:

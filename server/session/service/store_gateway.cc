@@ -5,6 +5,7 @@
 #include "server/session/service/token.h"
 
 #include "replication/core/replica_group.h"
+#include "server/session/command_traits.h"
 
 namespace kindred::session {
 
@@ -44,6 +45,13 @@ const Keyspace* StoreGateway::keyspace_of(const KeyRef& key) const {
     return nullptr;
   }
   return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
+}
+
+bool StoreGateway::is_mergeable(uint8_t database, const commands::CommandSpec& spec,
+                                std::span<const std::string_view> args) const {
+  return is_mergeable_write(spec, args) ||
+         (cluster_ != nullptr && !cluster_->keyspaces.empty() && is_counter_write(spec, args) &&
+          merges_counters(keyspace_of(layout().client_key(database, args[1]))));
 }
 
 bool StoreGateway::has_local_scope(const KeyRef& key) const {

@@ -52,6 +52,9 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Returns the keyspace settings that apply to a key, or null if no keyspace matches. The pointer
   /// is valid until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
+  /// Returns whether the command is a write that replicas can merge, given its key's keyspace.
+  bool is_mergeable(uint8_t database, const commands::CommandSpec& spec,
+                    std::span<const std::string_view> args) const;
   bool has_several_sites() const { return has_several_sites_; }
   /// Returns whether the cluster has several data centres and the key's quorum scope is local.
   bool has_local_scope(const KeyRef& key) const;

@@ -212,6 +212,18 @@ Table conflict_table(const Json& description) {
   return table;
 }
 
+Table contribution_table(const Json& description) {
+  Table table({{"SITE", Table::Kind::kName},
+               {"NODE", Table::Kind::kName},
+               {"INCREMENTS", Table::Kind::kWord}});
+  for (const Json& entry : description.at("contributions")) {
+    const std::string node = text_at(entry, "node");
+    table.add({text_at(entry, "datacenter"), node.empty() ? "retired writers" : node,
+               text_at(entry, "amount")});
+  }
+  return table;
+}
+
 void print_description(Output& out, const Json& description) {
   out.paragraph(text_at(description, "summary"));
   if (!description.at("ttl_ms").is_null()) {
@@ -220,6 +232,7 @@ void print_description(Output& out, const Json& description) {
   }
   out.table(version_table(description));
   out.table(conflict_table(description));
+  out.table(contribution_table(description));
   for (const Json& sentence : description.at("explanation")) {
     out.paragraph(sentence.get<std::string>());
   }

@@ -136,7 +136,10 @@ Command recreate_command(std::string_view name, const State& state,
     return recreate_command(name, types::join_chunks(state), options);
   }
   if (const std::optional<Sibling> shown = types::collection_of(state, options.now_ms)) {
-    return collection_command(name, *shown, state, options);
+    const bool has_counters = shown->type != kTypeString && ExpiryTimes(state).has_counters();
+    return collection_command(
+        name, *shown, has_counters ? types::with_counters_resolved(state, options.now_ms) : state,
+        options);
   }
   Siblings live;
   std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(live),

@@ -12,6 +12,7 @@
 #include "replication/types/data_type.h"
 #include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
+#include "replication/types/zset/sorted_set.h"
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
@@ -276,6 +277,44 @@ void WorkloadChecker::check_merged(size_t workload, uint32_t key, const State& s
   }
 }
 
+void WorkloadChecker::saw_sum(size_t workload, uint32_t key, uint32_t name, uint64_t value,
+                              uint64_t began_ms) {
+  const uint64_t now_ms = began_ms - std::min(began_ms, cluster_.oracle().clock_error_ms_max());
+  if (const std::string defect = sums(workload, key, name).check_seen(value, now_ms);
+      !defect.empty()) {
+    cluster_.oracle().fail("key " + std::to_string(key) + named(workload) + defect);
+  }
+}
+
+void WorkloadChecker::check_sums(size_t workload, uint32_t key, const State& state,
+                                 uint64_t now_ms) {
+  const uint8_t type = kSumKeyTypes[key];
+  const types::Elements elements(state, type, now_ms);
+  for (uint32_t name = 0; name < (type == kTypeString ? 1 : kSumNames); ++name) {
+    uint64_t value = 0;
+    if (type == kTypeString) {
+      const std::optional<Sibling> shown = types::collection_of(state, now_ms);
+      value = shown ? std::stoull(std::string(shown->value.bytes())) : 0;
+    } else if (const auto found = elements.find(std::to_string(name))) {
+      value = type == kTypeHash ? std::stoull(std::string(found->value))
+                                : static_cast<uint64_t>(types::score_of(found->value));
+    }
+    const std::string defect =
+        sums(workload, key, name).check_final(value, now_ms, clocks_ms(cluster_).second);
+    if (!defect.empty()) {
+      cluster_.oracle().fail("counter " + std::to_string(name) + " of key " + std::to_string(key) +
+                             named(workload) + defect);
+    }
+  }
+  cluster_.probes().add("sums_checked");
+  if (std::ranges::any_of(state.siblings, [](const Sibling& sibling) {
+        return is_counter_record(sibling) &&
+               decode_counter_record(sibling).kind == CounterRecord::kFolded;
+      })) {
+    cluster_.probes().add("sums_folded");
+  }
+}
+
 void WorkloadChecker::found(uint32_t key, uint32_t location, const State& state) {
   const uint64_t now_ms = cluster_.members().front()->now().cluster_ms;
   for (size_t i = 0; i < histories_.size(); ++i) {
@@ -292,6 +331,9 @@ void WorkloadChecker::found(uint32_t key, uint32_t location, const State& state)
     }
     if (workload.kind == Workload::Kind::kMerges) {
       return check_merged(i, key - first_key, state, now_ms);
+    }
+    if (workload.kind == Workload::Kind::kSums) {
+      return check_sums(i, key - first_key, state, now_ms);
     }
     if (workload.kind == Workload::Kind::kCaches) {
       return;  // Its clients check their own keys.

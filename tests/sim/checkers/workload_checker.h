@@ -14,6 +14,7 @@
 #include "tests/sim/checkers/queue_checker.h"
 #include "tests/sim/checkers/serial_checker.h"
 #include "tests/sim/checkers/session_checker.h"
+#include "tests/sim/checkers/sum_checker.h"
 #include "tests/sim/checkers/token_checker.h"
 
 namespace kindred::sim {
@@ -60,6 +61,12 @@ class WorkloadChecker {
     histories_[workload].merged.push_back(std::move(write));
   }
 
+  SumChecker& sums(size_t workload, uint32_t key, uint32_t name) {
+    return histories_[workload].sums[{key, name}];
+  }
+  /// Checks the value of a mergeable counter in the reply to a request that began at `began_ms`.
+  void saw_sum(size_t workload, uint32_t key, uint32_t name, uint64_t value, uint64_t began_ms);
+
   CartChecker& cart(size_t workload) { return histories_[workload].cart; }
   QueueChecker& queue(size_t workload) { return histories_[workload].queue; }
   SerialChecker& serial(size_t workload) { return histories_[workload].serial; }
@@ -94,6 +101,7 @@ class WorkloadChecker {
     types::HyperLogLog counted;  // The visitors of acknowledged PFADDs.
     types::HyperLogLog may_be_counted;
     std::vector<Merged> merged;
+    std::map<std::pair<uint32_t, uint32_t>, SumChecker> sums;  // By key and name.
     CartChecker cart;
     QueueChecker queue;
     SerialChecker serial;
@@ -109,6 +117,7 @@ class WorkloadChecker {
   void check_ranked(size_t workload, const State& state, uint64_t now_ms);
   void check_counted(size_t workload, const State& state, uint64_t now_ms);
   void check_merged(size_t workload, uint32_t key, const State& state, uint64_t now_ms);
+  void check_sums(size_t workload, uint32_t key, const State& state, uint64_t now_ms);
   void check_end_of_counter(size_t workload);
   /// Describes a violation in the final state of a cart or queue, or returns an empty string.
   std::string violation_in(size_t workload);

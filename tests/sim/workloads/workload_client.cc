@@ -42,6 +42,8 @@ ClientMaker* maker_of(Workload::Kind kind) {
       return make_cache_client;
     case Workload::Kind::kMerges:
       return make_merge_client;
+    case Workload::Kind::kSums:
+      return make_sum_client;
     case Workload::Kind::kVisitors:
       break;
   }
@@ -165,7 +167,7 @@ bool WorkloadClient::avoids(const SimNode& node) const {
   return plan.sites.will_lose(plan.sites.of(node.number())) &&
          std::ranges::any_of(workloads_, [&](size_t workload) {
            const Workload::Kind kind = plan.workloads[workload].kind;
-           return kind == Workload::Kind::kMerges ||
+           return kind == Workload::Kind::kMerges || kind == Workload::Kind::kSums ||
                   ((kind == Workload::Kind::kCart || kind == Workload::Kind::kQueue ||
                     kind == Workload::Kind::kMoves || kind == Workload::Kind::kVisitors ||
                     kind == Workload::Kind::kTokens) &&

@@ -85,7 +85,8 @@ using ClientMaker = std::unique_ptr<WorkloadClient>(Workload::Kind kind, SimClus
                                                     WorkloadChecker& judge, uint32_t number);
 ClientMaker make_bank_client, make_board_client, make_cache_client, make_cart_client,
     make_counter_client, make_lock_client, make_merge_client, make_queue_client, make_serial_client,
-    make_session_client, make_token_client, make_transfer_client, make_visitor_client;
+    make_session_client, make_sum_client, make_token_client, make_transfer_client,
+    make_visitor_client;
 
 /// Decodes the items in the reply to a collection command.
 [[nodiscard]] std::vector<std::string> items_of(const Outcome& outcome);

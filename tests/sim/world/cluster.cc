@@ -214,7 +214,8 @@ void SimCluster::ask(Number number, Request request, std::function<void(Reply&&)
   }
   const Operation& operation = request.operation;
   if (const uint32_t key = key_index(operation.key);
-      !plan_.has_sites() && !plan_.quorum.is_sloppy() && !operation.is_versioned() &&
+      !plan_.has_sites() && !plan_.quorum.is_sloppy() &&
+      (plan_.rules.empty() || !plan_.rules[key].merges_counters) && !operation.is_versioned() &&
       operation.quorum.as_configured() && plan_.is_strict(key)) {
     // The checkers exempt sloppy replies from their order, so make sure that there are none.
     done = [this, key, done = std::move(done)](Reply&& reply) {

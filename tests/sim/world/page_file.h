@@ -47,7 +47,7 @@ struct PageFile final : pages::PageReader {
     const bool is_sound = all && pages::run_blocking(read_all) == pages::PageStatus::kOk &&
                           cache->metrics().misses == contents.size() &&
                           all->digest() == digest(state) &&
-                          all->value_bytes() == value_bytes(state);
+                          all->value_bytes() == key_size(state).bytes;
     return is_sound ? std::optional(std::move(state)) : std::nullopt;
   }
 

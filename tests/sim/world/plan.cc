@@ -162,6 +162,7 @@ uint8_t choose_type(Workload::Kind kind, Prng& prng) {
   constexpr std::array kOfQueues = {kTypeList, kTypeList, kTypeSet, kTypeSortedSet, kTypeStream};
   switch (kind) {
     case Workload::Kind::kFieldCounter:
+    case Workload::Kind::kSums:
     case Workload::Kind::kSessions:
     case Workload::Kind::kTokens:
       return kTypeHash;
@@ -463,6 +464,12 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
       may_migrate = false;
       break;
     }
+    if (kind == Workload::Kind::kSums) {
+      add(plan, kind, kSumKeyTypes.size(), prng);
+      plan.net_partition_every_ms = plan.is_fault_free ? 0 : 1'500 * prng.between(1, 4);
+      may_migrate = false;
+      break;
+    }
     if (kind == Workload::Kind::kSessions) {
       add(plan, kind, kSessionKeys, prng);
       std::fill_n(plan.keys.end() - kSessionStrings, kSessionStrings, KeyClass::kContested);
@@ -490,6 +497,17 @@ void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds) {
     Keyspace rule;
     rule.read = rule.write = plan.n_change_every_ms != 0 ? 3 : 0;
     plan.rules.resize(plan.keys.size(), rule);
+  }
+  if (const Workload& last = plan.workloads.back(); last.kind == Workload::Kind::kSums) {
+    plan.rules.resize(plan.keys.size());
+    for (Keyspace& rule : std::span(plan.rules).subspan(last.first_key)) {
+      rule.merges_counters = true;
+    }
+    for (const uint32_t key : {kSumWindowKey, kSumRenewedKey}) {
+      plan.rules[last.first_key + key].ttl_ms = prng.between(1'000, 8'000);
+    }
+    plan.rules[last.first_key + kSumHashKey].ttl_ms =
+        prng.one_in(3) ? prng.between(1'000, 8'000) : 0;
   }
   plan.workload_clients = static_cast<uint32_t>(prng.between(4, 8));
   plan.workload_think_us_max = prng.one_in(3) ? 8'000 : prng.between(30'000, 100'000);

@@ -13,6 +13,14 @@
 namespace kindred::sim {
 
 inline constexpr uint32_t kMergeKeys = 4;
+/// The keys of the `sums` workload. Two of the strings have TTLs, and each collection has kSumNames
+/// counters.
+inline constexpr std::array kSumKeyTypes = {kTypeString, kTypeString,    kTypeString,
+                                            kTypeHash,   kTypeSortedSet, kTypeString};
+inline constexpr uint32_t kSumWindowKey = 2;
+inline constexpr uint32_t kSumHashKey = 3;  // It has a TTL in some runs.
+inline constexpr uint32_t kSumRenewedKey = 5;
+inline constexpr uint32_t kSumNames = 4;
 
 /// The commands that clients use on a key, which determine the invariants that can be checked.
 enum class KeyClass : uint8_t {
@@ -49,6 +57,7 @@ struct Workload {
     kTokens,    // a hash whose fields have short TTLs
     kCaches,    // strings and hashes that each have one writer, and exceed maxmemory
     kMerges,    // strings and collections that all sides of a network partition write
+    kSums,      // mergeable counters that all sides of a network partition increment and reset
     kFlushes,   // becomes kBank in a plan with frequent flushes
   };
   Kind kind = Kind::kCounter;

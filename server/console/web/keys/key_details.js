@@ -73,6 +73,18 @@ export default {
         <collection-card v-if="isCollection" :key="result.type" :params="keyParams" :description="result"/>
         <versions-card v-else-if="result.versions.length" :target="target" :description="result" @turn="read" @saved="showSaved"/>
         <ui-card v-else><ui-empty :title="result.summary"/></ui-card>
+        <ui-card v-if="result.contributions.length" title="Increments by site">
+          <ui-table label="Increments by site">
+            <thead><tr><th>Site</th><th>Node</th><th class="text-end">Sum</th></tr></thead>
+            <tbody>
+              <tr v-for="{ datacenter, node, amount } in result.contributions">
+                <td>{{ datacenter }}</td>
+                <td>{{ node || 'retired writers' }}</td>
+                <td class="text-end">{{ amount }}</td>
+              </tr>
+            </tbody>
+          </ui-table>
+        </ui-card>
         <ui-card v-if="result.explanation.length" title="Context">
           <p v-for="sentence in result.explanation" class="mb-2"><ui-prose :text="sentence"/></p>
           <details v-if="result.context">

@@ -34,6 +34,7 @@ async function inspectWithRedisCommands(target, offset, length) {
     explanation: ['Concurrent versions are not shown, because you may not run `DINSPECT`.'],
     versions: version ? [version] : [],
     conflicts: [],
+    contributions: [],
   };
 }
 
