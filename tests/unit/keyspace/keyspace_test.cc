@@ -145,7 +145,7 @@ TEST(KeyspaceWordsTest, ReportsParseErrors) {
   EXPECT_EQ(
       refusal({"a", "color", "red"}),
       "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together, "
-      "quorum-scope, leader-datacenter, evict, sloppy");
+      "quorum-scope, leader-datacenter, evict, sloppy, counters");
 }
 
 TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {

@@ -164,11 +164,11 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
 
 TEST(NodeFileTest, GoldenBytes) {
   const std::string bytes = encode(small_cluster());
-  EXPECT_EQ(bytes.size(), 728U);
+  EXPECT_EQ(bytes.size(), 730U);
   EXPECT_EQ(testing_record::hex(bytes.substr(0, 84)),
             "4b494e44524544430800c100000000000000020000000300000000000000090002000000040000000000"
             "000000000000000000000207000000000000004600000000000000066e6f64652d37093132372e302e30");
-  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "a079b3be536ee61c");
+  EXPECT_EQ(testing_record::hex(bytes.substr(bytes.size() - 8)), "9ec170bfa562e99f");
 }
 
 TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
