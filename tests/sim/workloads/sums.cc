@@ -53,6 +53,12 @@ class SumClient final : public WorkloadClient {
     return has_ttl && is_string ? limit(target, *amount) : increment(target, *amount);
   }
 
+  /// As in Oracle::must_survive(), a write that another site took over can be lost with that site.
+  bool must_survive(const Call& call, const Reply& reply) const {
+    return call.is_known() &&
+           (reply.outcome.strict || cluster_.plan().sites.change != SiteChange::kLoss);
+  }
+
   SumChecker& sums(const Target& target) {
     return checker_.sums(target.workload, target.key, target.name);
   }
@@ -119,7 +125,7 @@ class SumClient final : public WorkloadClient {
     request.is_mergeable = true;
     ask(target.workload, std::move(request), [=, this](const Call& call, const Reply& reply) {
       sums(target).may_apply(amount);
-      if (call.is_known()) {
+      if (must_survive(call, reply)) {
         sums(target).acknowledge(amount, 0);
         check(target, type == kTypeSortedSet ? 0 : static_cast<uint64_t>(reply.outcome.integer), 0);
       }
@@ -138,7 +144,7 @@ class SumClient final : public WorkloadClient {
                   : on_string(target, types::string_change::ConditionalSet{Value::copied("0")});
     ask(target.workload, transaction({read_of(target), write}, 0),
         [=, this](const Call& call, const Reply& reply) {
-          if (!call.is_known()) {
+          if (!must_survive(call, reply)) {
             sums(target).reset(std::nullopt);
           } else if (const auto steps = step_outcomes(reply.outcome); steps.size() == 2) {
             check(target, value_in(steps[0], type), 0);
@@ -157,7 +163,7 @@ class SumClient final : public WorkloadClient {
         transaction({read_of(target), on_string(target, types::string_change::Expire{at_ms})}, 0),
         [=, this](const Call& call, const Reply& reply) {
           const auto steps =
-              call.is_known() ? step_outcomes(reply.outcome) : std::vector<Outcome>();
+              must_survive(call, reply) ? step_outcomes(reply.outcome) : std::vector<Outcome>();
           if (steps.size() == 2) {
             sums(target).end_renewal(renewal, value_in(steps[0], kSumKeyTypes[target.key]));
           }
@@ -177,7 +183,7 @@ class SumClient final : public WorkloadClient {
         [=, this](const Call& call, const Reply& reply) {
           sums(target).may_apply(amount);
           const auto steps =
-              call.is_known() ? step_outcomes(reply.outcome) : std::vector<Outcome>();
+              must_survive(call, reply) ? step_outcomes(reply.outcome) : std::vector<Outcome>();
           if (steps.size() != 3) {
             return;
           }

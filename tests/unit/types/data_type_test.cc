@@ -26,6 +26,9 @@ TEST(DataTypes, AreFoundByTag) {
 TEST(DataTypes, DecodeWhatTheyEncode) {
   for (const auto instance : kDataTypes) {
     const TypeTraits& traits = instance().traits();
+    if (traits.tag == kTypeCounter) {
+      continue;  // It has only counter records, and no elements.
+    }
     const std::string value = traits.has_values ? score_bytes(1.5) : "";
     for (const size_t length : {0U, 1U, 254U, 255U, 1000U}) {
       const std::string name(length, 'n');
