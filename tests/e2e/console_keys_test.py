@@ -2,6 +2,7 @@
 
 import redis
 from harness.browser import PHONE, BrowserTest, console_cluster
+from harness.clients import merge_counters
 from harness.cluster import SECRET
 from harness.wait import wait_until
 
@@ -47,6 +48,15 @@ class KeysViewTest(BrowserTest):
         self.resolve()
         self.assertEqual(self.versions("cart:7"), [chosen])
         self.assertEqual(self.client.pexpiretime("cart:7"), 4102444800123)
+
+    def test_a_mergeable_counter_shows_what_each_writer_has_added(self):
+        merge_counters(self.cluster.nodes, "views:*")
+        self.client.set("views:1", 1000)
+        self.client.incrby("views:1", 42)
+        self.open("keys?key=views:1")
+        self.browser.wait_for_text("Increments by site")
+        self.assertIn("1042", self.browser.text())
+        self.assertIn("42", self.browser.texts("td"))
 
     def test_editing_keeps_a_version_that_the_user_has_not_seen(self):
         browser = self.browser

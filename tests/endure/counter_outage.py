@@ -73,7 +73,7 @@ def run_outage(cluster, victims, seconds):
         wait_for_time(time.time() + seconds / 24)
         victim.start()
         victim.wait_ready()
-        print(f"{victim.name} was killed and has restarted; the outage lasts {ends - time.time():.0f} s more", flush=True)
+        print(f"{victim.name} was killed and has restarted; the outage lasts {max(0, ends - time.time()):.0f} s more", flush=True)
 
 
 def run(cluster, seconds, rate):
