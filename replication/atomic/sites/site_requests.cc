@@ -23,6 +23,9 @@ bool SiteRequests::applies_to(const Operation& operation) const {
 ClientSite SiteRequests::site_of(NodeId client) const {
   const core::Topology& topology = core_.topology;
   ClientSite site{client};
+  if (!topology.sites().is_local(client)) {
+    return site;  // Nodes that look down from here may still serve their own site.
+  }
   for (const membership::Member& member : topology.cluster().members) {
     if (!topology.is_up(member.id) &&
         topology.sites().of(member.id) == topology.sites().of(client)) {

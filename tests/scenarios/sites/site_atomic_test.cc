@@ -129,6 +129,21 @@ TEST_F(SiteAtomic, ReplyWaitsUntilTheSiteHasTheResult) {
   EXPECT_EQ(stored(3, kWestKey).siblings.size(), 599U);
 }
 
+TEST_F(SiteAtomic, ForwardedCommandWaitsForASiteThatItsCoordinatorTakesForDown) {
+  config_.quorum.sloppy = SloppyQuorum::kYes;
+  start({.nodes = {3, 1}});
+  run(4, increment());
+  drops_ = [](NodeId, NodeId to, const Message& message) {
+    return to == 4 && (leader_body<AppendRequest>(message) != nullptr || is_background(message));
+  };
+  // Node 4 sees no majority, so it forwards the command to node 3.
+  shard(4).set_alive(1, false, world_.now);
+  shard(4).set_alive(2, false, world_.now);
+  shard(3).set_alive(4, false, world_.now);
+  const Outcome outcome = await(submit(4, increment()));
+  EXPECT_TRUE(outcome.code != OutcomeCode::kOk || shown(stored(4)) == "2");
+}
+
 TEST_F(SiteAtomic, RetryAtANewLeaderStillWaitsForTheSite) {
   start({.nodes = {2, 2, 1}});
   drops_ = [](NodeId from, NodeId to, const Message& message) {
