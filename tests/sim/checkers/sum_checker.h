@@ -1,5 +1,6 @@
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@ class SumChecker {
  public:
   /// Returns the amount of a new increment, or nullopt if a double could not hold another.
   std::optional<uint64_t> begin_increment();
+  uint64_t increments() const { return static_cast<uint64_t>(std::popcount(begun_)); }
   /// `expire_at_ms` is the expiry time that the increment's site held, or 0 for none.
   void acknowledge(uint64_t amount, uint64_t expire_at_ms);
   void may_apply(uint64_t amount) { possible_ |= amount; }

@@ -43,7 +43,9 @@ class SumClient final : public WorkloadClient {
     if (has_ttl && key != kSumWindowKey && prng_.one_in(is_string ? 8 : 40)) {
       return renew(target);
     }
-    if ((key + target.name) % 2 == 1 && !has_ttl && prng_.one_in(5)) {
+    // The resets end early, because a final one would hide the mistakes of all the others.
+    const bool may_reset = sums(target).increments() < 5 + cluster_.plan().seed % 19;
+    if (may_reset && (key + target.name) % 2 == 1 && !has_ttl && prng_.one_in(5)) {
       return reset(target);
     }
     const std::optional<uint64_t> amount = sums(target).begin_increment();

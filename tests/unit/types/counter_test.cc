@@ -298,6 +298,16 @@ TEST_F(StringCounters, RetiredWritersAreFoldedAway) {
   EXPECT_LT(bytes(), 200U);
 }
 
+TEST_F(StringCounters, AWriterInUseCarriesNoFoldedSum) {
+  incr(kWest, 1);
+  incr(2, 10);
+  ++restarts[2];
+  heal();
+  fold({keys[0].head().context, {actor(0), actor(1), actor(2)}, now_ms});
+  incr(kWest, 100);
+  EXPECT_EQ(merged(), "111");
+}
+
 TEST_F(StringCounters, AFoldedWriterMayReturnWithItsMigratedKey) {
   for (restarts[kEast] = 0; restarts[kEast] < 3; ++restarts[kEast]) {
     incr(kEast, 10);
