@@ -35,6 +35,15 @@ void append_span(CounterSpan span, uint64_t now_ms, std::vector<CounterSpan>* sp
   spans->push_back(std::move(span));
 }
 
+/// Returns whether one of the entries has a live sum that includes the span.
+bool is_continued(const auto& entries, const CounterSpan& span) {
+  return std::ranges::any_of(entries, [&span](const auto& live) {
+    return live.kind != CounterRecord::kReset && live.kind != CounterRecord::kFolded &&
+           !live.span.ttl.is_gone() && live.span.actor == span.actor &&
+           live.span.run <= span.through;
+  });
+}
+
 /// Returns whether so many actors have written that several of them must have retired. A node has
 /// one actor at a time besides that of its log.
 bool has_retired_actors(const std::set<ActorId>& actors) {
@@ -120,9 +129,16 @@ std::vector<CounterShare> Counter::shares() const {
     const auto rank = [&span](const auto& item) {
       const Entry& one = *item.second;
       // The earlier runs of a span have expired, and it no longer knows when their TTLs were set.
-      const bool renews = one.kind == CounterRecord::kRenewal && one.span.run <= span.through &&
-                          !one.span.ttl.is_gone();
-      return std::tuple(one.kind, renews, renews ? one.span.ttl.set_at : 0, ~one.span.through,
+      const bool covers = one.span.run <= span.through;
+      const bool is_gone = one.span.ttl.is_gone();
+      const bool renews = one.kind == CounterRecord::kRenewal && covers && !is_gone;
+      // What has expired with its collection speaks only for its own run, whatever its record is.
+      const bool is_timed =
+          one.kind == CounterRecord::kIncrements || one.kind == CounterRecord::kRenewal;
+      const CounterRecord kind = !is_gone || !is_timed ? one.kind
+                                 : covers              ? CounterRecord::kRenewal
+                                                       : CounterRecord::kIncrements;
+      return std::tuple(kind, renews, renews ? one.span.ttl.set_at : 0, ~one.span.through,
                         one.span.ttl, one.record);
     };
     const Entry& decider = *std::ranges::max_element(by_record, {}, rank)->second;
@@ -231,14 +247,25 @@ CounterEdit Counter::renew(const CounterTtl& ttl, uint64_t now_ms) const {
 }
 
 CounterEdit Counter::rewrite(FunctionRef<CounterTtl(CounterTtl)> change, uint64_t now_ms) const {
+  // Another site may have renewed a writer's first expired record without copying it.
+  const auto stays = [this](const Dot& record, CounterRecord kind) {
+    return has_expired(record) && std::ranges::none_of(entries_, [&](const Entry& one) {
+             return one.record == record ? is_continued(entries_, one.span)
+                                         : one.kind == kind && one.record.actor == record.actor &&
+                                               one.record < record;
+           });
+  };
   Spans spans;
   for (CounterShare& share : shares()) {
-    share.span.ttl = change(share.span.ttl);
-    append_span(std::move(share.span), now_ms, &spans);
+    if (!stays(share.record, share.decided_by)) {
+      share.span.ttl = change(share.span.ttl);
+      append_span(std::move(share.span), now_ms, &spans);
+    }
   }
   CounterEdit edit;
   for (const auto& [dot, kind] : records_) {
-    if (kind == CounterRecord::kIncrements || kind == CounterRecord::kRenewal) {
+    if ((kind == CounterRecord::kIncrements || kind == CounterRecord::kRenewal) &&
+        !stays(dot, kind)) {
       edit.removed.push_back(dot);
     }
   }
@@ -252,11 +279,7 @@ CounterEdit Counter::rewrite(FunctionRef<CounterTtl(CounterTtl)> change, uint64_
 CounterEdit Counter::detach(uint64_t now_ms) const {
   const auto is_needed = [this](const Entry& entry) {
     return entry.kind != CounterRecord::kFolded && has_expired(entry.record) &&
-           std::ranges::any_of(entries_, [&entry](const Entry& live) {
-             return live.kind != CounterRecord::kReset && live.kind != CounterRecord::kFolded &&
-                    !live.span.ttl.is_gone() && live.span.actor == entry.span.actor &&
-                    live.span.run <= entry.span.through;
-           });
+           is_continued(entries_, entry.span);
   };
   if (std::ranges::none_of(entries_, is_needed)) {
     return {};

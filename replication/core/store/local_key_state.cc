@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include "replication/causal/marker_scope.h"
 #include "replication/types/collections/difference.h"
 
 namespace kindred::core {
@@ -66,9 +67,14 @@ uint64_t LocalKeyState::purgeable_expiry_ms(uint64_t now_ms) const {
   if (expiry_ms == 0 || chunk_header(state) != nullptr) {
     return 0;
   }
+  // Later windows count too, because their markers are kept only once this one has gone.
+  Stamp hidden_below = stamp_at_ms(expiry_ms);
+  for (const Sibling& sibling : state.siblings) {
+    hidden_below = std::max(hidden_below, has_scope(sibling) ? sibling.ttl_stamp : 0);
+  }
   size_t bytes = 0;
   for (const Sibling& sibling : state.siblings) {
-    bytes += sibling.dot < floor_of_expiry(expiry_ms) ? kBytesPerVersion + sibling.value.size() : 0;
+    bytes += sibling.dot.stamp < hidden_below ? kBytesPerVersion + sibling.value.size() : 0;
   }
   return bytes >= kBytesMin ? expiry_ms : 0;
 }

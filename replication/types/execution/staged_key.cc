@@ -206,12 +206,22 @@ void drop_overruled_markers(State* state, uint64_t now_ms) {
   });
 }
 
-/// Like renew_collection_expiry(), but the marker gets a scope. Only the last passed marker stays,
-/// because a rate limiter would otherwise keep one for every window of a WAN outage.
+/// Like renew_collection_expiry(), but the marker gets a scope. A rate limiter must not keep a
+/// marker for every window of a WAN outage, so only two passed ones stay: the last, which hides the
+/// expired elements, and the first, which becomes old enough for a purge however short the windows
+/// are.
 void set_scoped_expiry(State* state, uint64_t expiry_ms, MarkerScope scope, uint64_t now_ms) {
-  const uint64_t last_ms = ExpiryTimes(*state).last_passed_expiry_ms(now_ms);
-  erase_siblings(*state, [last_ms](const Sibling& one) {
-    return one.type == kTypeExpiryMarker && (last_ms == 0 || one.expire_at_ms != last_ms);
+  const ExpiryTimes expiry(*state);
+  const uint64_t last_ms = expiry.last_passed_expiry_ms(now_ms);
+  uint64_t first_ms = last_ms;
+  for (const Sibling& one : state->siblings) {
+    if (records_past_expiry(one, expiry, now_ms)) {
+      first_ms = std::min(first_ms, one.expire_at_ms);
+    }
+  }
+  erase_siblings(*state, [=](const Sibling& one) {
+    return one.type == kTypeExpiryMarker &&
+           (last_ms == 0 || (one.expire_at_ms != first_ms && one.expire_at_ms != last_ms));
   });
   scope.seen.clear();
   for (const CausalContext::Entry& entry : state->context.vector()) {
@@ -308,11 +318,13 @@ class StagedKey::Write {
  private:
   void open_collection(const Collection& all) {
     state_ = &draft_;
+    const bool sets_ttl = operation_.modification == Modification::kExpire;
     if (!all.has_passed_expiry(now_ms_)) {
       paged_ = &all;
       draft_ = all.part_with({});
       read_ = draft_.siblings;
-    } else if (coverage_ == ReadCoverage::kPart && context_.edit != nullptr) {
+    } else if (coverage_ == ReadCoverage::kPart &&
+               (context_.edit != nullptr || (sets_ttl && !all.is_fully_expired(now_ms_)))) {
       // A summary omits the expired elements, which a write without a quorum has to keep.
       draft_ = all.full_state();
       read_ = draft_.siblings;
@@ -384,9 +396,10 @@ class StagedKey::Write {
     if (expire_at_ms != 0) {
       set_scoped_expiry(&draft_, expire_at_ms, {first_dot(), is_new}, now_ms_);
     } else if (is_new && !context_.limits.is_hint) {
-      // A collection that was deleted must not take an older TTL that this replica has not seen.
+      // A collection that was deleted must not take a TTL from before the deletion.
       const bool was_deleted = last_expiry_ms_ == 0 && !draft_.context.vector().empty();
-      set_scoped_expiry(&draft_, 0, {was_deleted ? first_dot() : Dot(), true}, now_ms_);
+      const Dot deletion = context_.edit->replaces ? first_dot() : Dot{draft_.highest_stamp(), 0};
+      set_scoped_expiry(&draft_, 0, {was_deleted ? deletion : Dot(), true}, now_ms_);
     } else if (!is_new && (next_expiry_ms_ != 0 || overruled_expiry_ms_ != 0)) {
       set_scoped_expiry(&draft_, next_expiry_ms_, std::move(held), now_ms_);
     }

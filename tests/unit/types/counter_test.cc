@@ -406,13 +406,55 @@ TEST_P(ElementCounters, ARecreatedCollectionDoesNotInheritAnUnseenTtl) {
   EXPECT_EQ(merged(), "new 1");
 }
 
+TEST_P(ElementCounters, ARecreatedCollectionTakesATtlFromAfterItsDeletion) {
+  add(kEast, "f", 1);
+  del(kEast);
+  heal();
+  add(kEast, "f", 1);
+  expire(kEast, 1000);
+  add(kWest, "f", 1);
+  heal();
+  add(kWest, "f", 1);
+  now_ms += 1000;
+  EXPECT_EQ(merged(), "");
+}
+
+TEST_P(ElementCounters, ARenewalWithoutCopiesOutlastsTheWindowsOfAnotherSite) {
+  for (int other = 0; other < 40; ++other) {
+    add(kEast, std::to_string(other), 1);
+  }
+  add(kEast, "f", 1000);
+  add(kWest, "f", 100);
+  heal();
+  expire(kEast, 1000);
+  heal();
+  expire(kEast, 9000);
+  for (int window = 0; window < 4; ++window) {
+    now_ms += 1000;
+    add(kWest, "f", 1);
+    expire(kWest, 1000);
+    EXPECT_EQ(ask(kWest, {"HGET", "k", "f"}), "1");
+    CounterSites healed = *this;
+    healed.heal();
+    EXPECT_EQ(healed.ask(kEast, {"HINCRBY", "k", "f", "10"}), "1111") << "window " << window;
+  }
+}
+
+TEST_P(ElementCounters, ShortWindowsLeaveAMarkerThatAPurgeCanUse) {
+  for (int window = 0; window < 100; ++window, now_ms += 100) {
+    add(kEast, std::to_string(window), 1);
+    expire(kEast, 100);
+  }
+  EXPECT_NE(ExpiryTimes(keys[kEast].full_state()).last_passed_expiry_ms(now_ms - 5000), 0U);
+}
+
 TEST_P(ElementCounters, ANewWindowStartsAtZero) {
   for (int window = 0; window < 300; ++window, now_ms += 1000) {
     EXPECT_EQ(ask(kEast, {"HINCRBY", "k", "f", "1"}), "1");
     expire(kEast, 1000);
     EXPECT_EQ(ask(kEast, {"HINCRBY", "k", "f", "1"}), "2");
   }
-  EXPECT_LE(keys[kEast].full_state().siblings.size(), 4U);
+  EXPECT_LE(keys[kEast].full_state().siblings.size(), 7U);  // Of the first and last windows.
 }
 
 TEST_P(ElementCounters, EachFieldWindowEndsAtItsOwnTime) {
