@@ -126,18 +126,18 @@ std::vector<CounterShare> Counter::shares() const {
     for (; entry != entries_.rend() && has_same_end(entry->span, span); ++entry) {
       by_record[{entry->record, entry->kind}] = &*entry;
     }
-    const auto rank = [&span](const auto& item) {
+    const auto rank = [this, &span](const auto& item) {
       const Entry& one = *item.second;
       // The earlier runs of a span have expired, and it no longer knows when their TTLs were set.
       const bool covers = one.span.run <= span.through;
       const bool is_gone = one.span.ttl.is_gone();
       const bool renews = one.kind == CounterRecord::kRenewal && covers && !is_gone;
-      // What has expired with its collection speaks only for its own run, whatever its record is.
-      const bool is_timed =
-          one.kind == CounterRecord::kIncrements || one.kind == CounterRecord::kRenewal;
-      const CounterRecord kind = !is_gone || !is_timed ? one.kind
-                                 : covers              ? CounterRecord::kRenewal
-                                                       : CounterRecord::kIncrements;
+      // In a collection, an earlier run can still have its own record, which rewrite() has left.
+      CounterRecord kind = one.kind;
+      if (type_ != kTypeCounter &&
+          (kind == CounterRecord::kIncrements || kind == CounterRecord::kRenewal)) {
+        kind = !covers ? CounterRecord::kIncrements : is_gone ? CounterRecord::kRenewal : kind;
+      }
       return std::tuple(kind, renews, renews ? one.span.ttl.set_at : 0, ~one.span.through,
                         one.span.ttl, one.record);
     };

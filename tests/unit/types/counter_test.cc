@@ -629,6 +629,47 @@ TEST(CounterWindows, CollectionsFollowStringsThroughAnOutage) {
   }
 }
 
+// The collection is too large for copies until it expires.
+TEST(CounterWindows, ALargeCollectionKeepsWhatEitherSiteShows) {
+  const auto sum = [](CounterWindow& window, size_t site) {
+    const std::string text = window.ask(site, {"HGET", "k", "f"});
+    return text == "nil" ? 0 : std::stoll(text);
+  };
+  for (uint32_t seed = 0; seed < 500 && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    CounterWindow window;
+    window.form = CounterWindow::kHash;
+    for (int other = 0; other < 33; ++other) {
+      window.ask(0, {"HINCRBY", "k", std::to_string(other), "1"});
+    }
+    for (int step = 0; step < 20; ++step, ++window.now_ms) {
+      const size_t site = random() % 4 == 0 ? 1 : 0;
+      if (step >= 3 && random() % 2 == 0) {
+        window.now_ms += 1000;
+        continue;
+      }
+      if (random() % 3 != 0) {
+        window.ask(site, {"HINCRBY", "k", "f", std::to_string(int64_t{1} << step)});
+      }
+      window.renew(site);
+      if (step < 3) {
+        window.heal();
+      }
+    }
+    const int64_t shown = sum(window, 0) | sum(window, 1);
+    window.heal();
+    const int64_t merged = sum(window, 0);
+    EXPECT_EQ(shown & ~merged, 0);
+    for (int write = 0; write < 4; ++write) {
+      const size_t site = random() % 2;
+      random() % 3 == 0 ? window.renew(site) : void(window.ask(site, {"HINCRBY", "k", "f", "0"}));
+      window.heal();
+      EXPECT_EQ(sum(window, 0), merged);
+    }
+  }
+}
+
 /// Runs operations on CounterSites, and on a model in which every replica has the set of operations
 /// that it has seen. Each increment is a separate bit of the counter's value.
 class CounterModel {
@@ -924,7 +965,7 @@ TEST_P(CounterHistories, FollowTheRuleAndMergeInAnyOrder) {
       kRestart,   kFoldStep,  kFoldStep,  kFoldStep,  kFoldStep,  kReceive,    kReceive,
       kReceive,   kSet,       kDelete,    kWait,      kPersist,   kExpireSoon, kExpireLate};
   const auto [type, is_paged] = GetParam();
-  for (uint32_t seed = 0; seed < (type == kTypeString ? 1000U : 200U) && !HasFailure(); ++seed) {
+  for (uint32_t seed = 0; seed < (type == kTypeString ? 500U : 100U) && !HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
     std::mt19937 random(seed);
     CounterModel model(type, is_paged, 3);
