@@ -90,8 +90,8 @@ uint64_t ScopedMarkers::expiry_ms(const Sibling& element) const {
   for (const Marker& one : markers_) {
     if (held == nullptr) {
       // The element's own marker has been removed after a later window ended.
-      const bool is_old =
-          one.has_seen(element.dot) && stamp_unix_ms(element.dot.stamp) < one.begin_ms;
+      const bool is_old = one.begin_ms < one.end_ms && one.has_seen(element.dot) &&
+                          stamp_unix_ms(element.dot.stamp) < one.begin_ms;
       at_ms = is_old ? std::min(at_ms, one.end_ms) : at_ms;
     } else if (!is_counter && one.outlasts(held->end_ms) && one.has_seen(held->scope.origin)) {
       // As on any sloppy key, a renewal also keeps the values that were written concurrently.

@@ -99,13 +99,17 @@ void ElementExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeySta
   const uint64_t expiry_ms = held.large != nullptr ? held.large->field_expiries().first_ms
                                                    : ExpiryTimes(held.state).next_field_expiry_ms();
   const bool is_complete = reaches_all_replicas(key.partition);
-  const bool has_retired = stats.field_expiry_ms == kRetiredFieldMs;
-  if (has_retired && !is_complete) {
-    postponed_.insert(key.partition);
-  }
   const uint64_t grace_ms = std::max<uint64_t>(kFieldGraceMs, 2 * core_.clock_error_ms());
   Attempt& attempt = attempts_.at(key.hash);
   attempt.until_ms = now.cluster_ms - grace_ms;
+  // The indexes of a paged collection still count the elements that one site's TTL has expired.
+  const uint64_t overruled_ms =
+      held.large != nullptr ? held.large->expiry_times().overruled_expiry_ms() : 0;
+  const bool has_retired = stats.field_expiry_ms == kRetiredFieldMs ||
+                           (overruled_ms != 0 && overruled_ms <= attempt.until_ms);
+  if (has_retired && !is_complete) {
+    postponed_.insert(key.partition);
+  }
   const bool has_expired = expiry_ms != 0 && expiry_ms <= attempt.until_ms;
   if (has_expired) {
     // If the removal is overdue, as it is without a majority, caches must not wait for it.
@@ -116,7 +120,8 @@ void ElementExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeySta
     return;
   }
   if (!has_expired && !(has_retired && is_complete)) {
-    return finish(key.hash, expiry_ms == 0 ? 0 : expiry_ms + grace_ms);
+    const uint64_t next_ms = has_retired ? expiry_ms : earlier_expiry(expiry_ms, overruled_ms);
+    return finish(key.hash, next_ms == 0 ? 0 : next_ms + grace_ms);
   }
   attempt.is_purge = false;
   if (!leadership_.leads(key.partition)) {

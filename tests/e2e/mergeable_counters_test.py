@@ -97,6 +97,18 @@ class TwoSitesTest(unittest.TestCase):
         self.cluster.heal()
         converges(self.sites, read, ["501", "1", "501", "1", "1"])
 
+    def test_a_large_collection_ends_with_the_later_of_two_ttls(self):
+        with self.east.pipeline() as fill:
+            for number in range(500):
+                fill.zincrby("c:board", 1, number)
+            fill.execute()
+        converges(self.sites, lambda client: client.zcard("c:board"), 500)
+        self.cut()
+        self.west.expire("c:board", 3600)
+        self.east.expire("c:board", 2)
+        self.cluster.heal()
+        converges(self.sites, lambda client: (client.zcard("c:board"), client.keys("c:board")), (0, []))
+
     def test_a_limiter_script_counts_exactly_in_each_site(self):
         def take(node):
             client = connect(node)

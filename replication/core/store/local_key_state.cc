@@ -135,6 +135,9 @@ KeyStats key_stats(const types::Collection& collection) {
   if (never_expires) {
     stats.live = true;
     stats.siblings = 1;
+  } else if (collection.expiry_markers().size() > 1) {
+    stats.field_expiry_ms =
+        earlier_expiry(stats.field_expiry_ms, collection.expiry_times().overruled_expiry_ms());
   }
   stats.needs_pruning = needs_pruning(stats.clock, collection.size());
   stats.needs_folding = collection.needs_folding();
@@ -149,6 +152,8 @@ KeyStats key_stats(const RangeEntry& entry, const State& state) {
   if (entry.full_digest != 0) {
     stats.digest = entry.full_digest;
     stats.needs_folding = entry.needs_folding;
+    stats.field_expiry_ms =
+        earlier_expiry(stats.field_expiry_ms, ExpiryTimes(state).overruled_expiry_ms());
     const auto markers = std::ranges::count(state.siblings, kTypeExpiryMarker, &Sibling::type);
     stats.needs_pruning =
         needs_pruning(stats.clock, entry.full_size.elements + static_cast<size_t>(markers));

@@ -250,9 +250,12 @@ State Collection::summary() const {
         persistent_fields() > 0 ? 0 : std::max(fields.last_ms, kRetiredFieldMs);
   }
   if (expiry_markers_.size() > 1) {
-    // An overruled marker could expire both ends, but not the elements between them.
+    // An overruled marker could expire both ends, but not the elements between them. It therefore
+    // gets an empty window, and only says when ElementExpirer has to look at the elements.
     const ExpiryTimes times = expiry_times();
-    erase_siblings(state, [&times](const Sibling& one) { return times.is_overruled(one); });
+    for (Sibling& one : state.siblings) {
+      one.ttl_stamp = times.is_overruled(one) ? stamp_at_ms(one.expire_at_ms) : one.ttl_stamp;
+    }
   }
   sort_by_dot({state.siblings.data(), state.siblings.size()});
   return state;

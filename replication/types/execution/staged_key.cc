@@ -687,6 +687,11 @@ class StagedKey::Write {
 
   /// Executes Modification::kRemoveExpiredFields.
   Outcome remove_fields() {
+    if (key_.is_large() && overruled_expiry_ms_ != 0 &&
+        overruled_expiry_ms_ <= std::min(operation_.expired_by_ms, now_ms_) &&
+        !operation_.has_flag(op_flag::kOnlyRetire)) {
+      return remove_overruled();
+    }
     size_t other_fields = 0;
     if (paged_ != nullptr && paged_->type() == kTypeHash) {
       draft_ = expired_fields_of(operation_, *paged_, &other_fields);
@@ -701,6 +706,18 @@ class StagedKey::Write {
       last_expiry_ms_ = 0;  // This write has not removed what the key's TTL has expired.
       outcome.dot = store_elements(/*replaces=*/false);
     }
+    return outcome;
+  }
+
+  /// Removes what an overruled marker has expired, as the collection's next write would.
+  Outcome remove_overruled() {
+    MarkerScope held = scope_of_expiry(*state_, next_expiry_ms_);
+    drop_expired();
+    live_collection() ? mark_edit(std::move(held), /*is_new=*/false, 0)
+                      : end_collection(key_.large_->type());
+    Outcome outcome;
+    outcome.applied = true;
+    outcome.dot = store_elements(/*replaces=*/false);
     return outcome;
   }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <deque>
@@ -65,8 +66,10 @@ inline std::string text(const Dot& dot) {
 /// Abbreviates a long value to its last characters.
 inline std::string shortened(std::string_view value) {
   constexpr size_t kShown = 24;
-  return value.size() <= kShown ? std::string(value)
-                                : "..." + std::string(value.substr(value.size() - kShown));
+  std::string shown(value.substr(value.size() - std::min(value.size(), kShown)));
+  std::ranges::replace_if(
+      shown, [](char byte) { return byte < ' ' || byte > '~'; }, '?');
+  return value.size() <= kShown ? shown : "..." + shown;
 }
 
 }  // namespace kindred::sim
