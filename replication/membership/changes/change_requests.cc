@@ -366,6 +366,9 @@ void ChangeRequests::recover(const RingChange& change, Pending pending, LocalTim
     census_.readmit_all(next);
     return {};
   };
+  const auto is_missing = [&lost](const MemberView& view) {
+    return !view.is_up && !lost->contains(view.id);
+  };
   if (census_.has_majority(*lost)) {
     // A majority can commit changes at any moment. Overriding one would make those members erase
     // their data.
@@ -373,7 +376,8 @@ void ChangeRequests::recover(const RingChange& change, Pending pending, LocalTim
   } else if (self_.is_storing_config() || census_.is_behind()) {
     pending.done(
         make_error("TRYAGAIN this node is installing a newer configuration; retry shortly"));
-  } else if (lost->empty() && !self_.liveness.are_all_up()) {
+  } else if (std::ranges::any_of(self_.liveness.views(), is_missing)) {
+    // A member that stays may have a newer configuration, and would then erase its data.
     pending.done(make_error(census_.refusal("a change of the cluster", "nothing was changed")));
   } else {
     install_without_vote(edit, std::move(pending));

@@ -639,14 +639,13 @@ TEST_F(RingChanges, JoinDuringANetworkPartitionGoesThroughOnTheMajoritysSide) {
 }
 
 TEST_F(RingChanges, ForceNeedsNoMajorityAndTheOthersFollow) {
-  const Nodes all = found(3);
+  found(4);
   world_.crash(1);
-  world_.crash(2);
+  world_.crash(3);
   world_.run_ms(3'000);
-  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1)})), "ok");
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1), World::text(3)})), "ok");
   EXPECT_GT(cluster_config(0).generation, 1u);
   EXPECT_EQ(cluster_config(0).members.size(), 2u);
-  world_.start(2);
   ASSERT_TRUE(settles({0, 2}));
   world_.start(1);
   ASSERT_TRUE(world_.run_until([&] { return world_.driver(1).left.has_value(); }, 3'000));
@@ -685,6 +684,8 @@ TEST_F(RingChanges, RecoverDoesNotOverrideAMemberThatIsDown) {
   world_.start(2);
   world_.run_ms(5'000);
   EXPECT_THAT(world_.change_outcome(0, world_.recover(0)), HasSubstr("run RING REMOVE "));
+  EXPECT_THAT(world_.change_outcome(0, world_.recover(0, {World::text(2)})),
+              HasSubstr("NOMAJORITY"));
   EXPECT_EQ(cluster_config(0).generation, 1u);
 }
 
@@ -716,14 +717,14 @@ TEST_F(RingChanges, TheLastSurvivorStaysEvenIfItWasLeaving) {
 }
 
 TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
-  found(3);
-  world_.part({0}, {1, 2}, true);
+  found(4);
+  world_.part({0}, {1, 2, 3}, true);  // Node 0 does not notice this before the command.
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1), World::text(3)})), "ok");
   world_.run_ms(3'000);
   EXPECT_EQ(world_.change_outcome(
                 1, world_.request_change(1, change(ChangeKind::kLeave, World::text(2), false))),
             "ok");
-  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(1)})), "ok");
-  world_.part({0}, {1, 2}, false);
+  world_.part({0}, {1, 2, 3}, false);
   ASSERT_TRUE(world_.run_until(
       [&] { return world_.driver(1).left.has_value() && world_.driver(2).left.has_value(); },
       5'000));
@@ -739,16 +740,16 @@ TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
 }
 
 TEST_F(RingChanges, ForceOnBothSidesEndsInOneGeneration) {
-  found(4);
-  world_.part({0, 1}, {2, 3}, true);
-  world_.run_ms(3'000);
-  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {World::text(2)})), "ok");
-  EXPECT_EQ(world_.change_outcome(3, world_.recover(3, {World::text(1)})), "ok");
+  found(6);
+  world_.part({0, 1, 2}, {3, 4, 5}, true);
+  const auto name = &World::text;
+  EXPECT_EQ(world_.change_outcome(0, world_.recover(0, {name(2), name(4), name(5)})), "ok");
+  EXPECT_EQ(world_.change_outcome(3, world_.recover(3, {name(1), name(2), name(5)})), "ok");
   world_.run_ms(1'000);
-  world_.part({0, 1}, {2, 3}, false);
+  world_.part({0, 1, 2}, {3, 4, 5}, false);
   world_.run_ms(3'000);
   std::set<uint32_t> generations;
-  for (std::size_t node = 0; node < 4; ++node) {
+  for (std::size_t node = 0; node < 6; ++node) {
     if (!world_.driver(node).left) {
       generations.insert(cluster_config(node).generation);
     }
