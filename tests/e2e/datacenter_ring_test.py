@@ -138,7 +138,13 @@ class DatacenterRingTest(unittest.TestCase):
         for node in [*cluster.site("west"), east[2]]:
             node.kill()
         cluster.wait_for_members(east[0], 2)
+        self.assertRaisesRegex(redis.ResponseError, "NOMAJORITY", command, east[0], "RING REMOVE DATACENTER west FORCE")
+        east[2].start()
+        cluster.wait_for_members(east[0], 3)
+        east[2].pause()  # It fails too late for the command to notice.
         command(east[0], "RING REMOVE DATACENTER west FORCE")
+        east[2].kill()
+        cluster.wait_for_members(east[0], 2)
         command(east[0], "SET local kept")
         command(east[0], "HSET cart item 1")
         self.assertEqual(command(east[1], "GET local"), "kept")
