@@ -1,4 +1,4 @@
-"""Executes the shell commands that are printed in docs/runbooks.md."""
+"""Executes the shell commands that are printed in docs/runbooks.md and other guides."""
 
 import os
 import pathlib
@@ -10,11 +10,19 @@ from harness.cluster import ROOT, server_program
 STEP_TIMEOUT_S = 120
 
 
-def sections():
-    """Maps each heading of the page to the `sh` blocks between it and the next heading."""
-    parts = re.split(r"^##+ (.*)\n", (ROOT / "docs" / "runbooks.md").read_text(), flags=re.M)
-    return {title: re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S)
+def sections(page="runbooks.md", language="sh"):
+    """Maps each heading of the page to the code blocks between it and the next heading."""
+    parts = re.split(r"^##+ (.*)\n", (ROOT / "docs" / page).read_text(), flags=re.M)
+    return {title: re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S)
             for title, text in zip(parts[1::2], parts[2::2])}
+
+
+def run_block(block, folder=None, prefix=()):
+    """Runs shell commands, all of which must succeed, and returns their output."""
+    done = subprocess.run([*prefix, "bash", "-euc", block], cwd=folder, text=True, timeout=STEP_TIMEOUT_S,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert done.returncode == 0, f"{block}ended with {done.returncode}:\n{done.stdout}"
+    return done.stdout
 
 
 def configuration_of(node):
@@ -39,19 +47,14 @@ class Runbook:
     def __exit__(self, failure, *_):
         assert failure or not self._blocks, f"these steps were not executed: {self._blocks}"
 
-    def _command(self, block, variables):
+    def _prefix(self, variables):
         settings = [f"{name}={value}" for name, value in {**self._variables, **variables}.items()]
-        return ["env", *settings, "bash", "-euc", block]
+        return ["env", *settings]
 
     def run(self, *each):
         """Runs the next block once, or once for each dictionary of variables. Returns the output."""
-        block, output = self._blocks.pop(0), ""
-        for variables in each or [{}]:
-            done = subprocess.run(self._command(block, variables), text=True, timeout=STEP_TIMEOUT_S,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-            assert done.returncode == 0, f"{block}ended with {done.returncode}:\n{done.stdout}"
-            output += done.stdout
-        return output
+        block = self._blocks.pop(0)
+        return "".join(run_block(block, prefix=self._prefix(variables)) for variables in each or [{}])
 
     def start(self, nodes, variables_of=lambda node: {}):
         """Runs the next block, a single command that ends in `&`, as the process of each node.
@@ -61,6 +64,6 @@ class Runbook:
         block = "exec " + self._blocks.pop(0).rstrip().removesuffix("&")
         for node in nodes:
             usual = node.command
-            node.command = self._command(block, {"CONF": configuration_of(node), **variables_of(node)})
+            node.command = [*self._prefix({"CONF": configuration_of(node), **variables_of(node)}), "bash", "-euc", block]
             node.start()
             node.command = usual

@@ -136,6 +136,8 @@ class ProgramCase(unittest.TestCase):
         if together and not self.on_redis:
             self._colocate(*together)
         self.put_leader_first(key)
+        wait_until(lambda: self.on_redis or "ready:1" in redis_cli(self.nodes[0].port, "INFO", "kindred"),
+                   TIMEOUT_S, "the first node passes haproxy's check")
         proxy = self._start_haproxy([node.port for node in self.nodes])
         self.environment["REDIS_URL"] = f"redis://127.0.0.1:{proxy.port}"
 
@@ -183,6 +185,8 @@ class ProgramCase(unittest.TestCase):
         for old, new in changes.items():
             self.assertIn(old, text)
             text = text.replace(old, new)
+        if self.on_redis:  # Redis does not report readiness.
+            text = "".join(line for line in text.splitlines(keepends=True) if "tcp-check" not in line)
         path = self.folder / f"haproxy-{port}.cfg"
         path.write_text(text)
         proxy = self.start("haproxy", "-db", "-f", path)
