@@ -130,17 +130,22 @@ void add_flag(const std::string& text, Flags* flags) {
   }
 }
 
+/// Returns whether the last flag still lacks its value, which may then be "-h" or "-v".
+bool awaits_value(const Flags& flags) {
+  return !flags.directives.empty() && flags.directives.back().second.empty();
+}
+
 /// Returns whether "-" stands for standard input here, and not for the value of a flag.
 bool may_name_standard_input(const Flags& flags, bool is_last) {
-  return flags.directives.empty() || (is_last && !flags.directives.back().second.empty());
+  return flags.directives.empty() || (is_last && !awaits_value(flags));
 }
 
 Result<> parse_flags(const std::vector<std::string>& arguments, Flags* flags, StartAction* action) {
   for (size_t i = 0; i < arguments.size(); ++i) {
     const std::string& argument = arguments[i];
-    if (argument == "--help" || argument == "-h") {
+    if (argument == "--help" || (argument == "-h" && !awaits_value(*flags))) {
       *action = StartAction::kShowHelp;
-    } else if (argument == "--version" || argument == "-v") {
+    } else if (argument == "--version" || (argument == "-v" && !awaits_value(*flags))) {
       *action = StartAction::kShowVersion;
     } else if (argument == "--directives-page") {
       *action = StartAction::kShowDirectivesPage;

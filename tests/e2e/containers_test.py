@@ -1,15 +1,18 @@
 """Runs the nodes of the Helm chart and of the Compose file in network namespaces. This needs root, but not helm."""
 
 import signal
+import socket
 import time
 import unittest
 
+import redis
 import yaml
 from deploy import manifest
 from deploy.containers import HEALTHCHECK, Container, Network, isolated, volume
 from deploy.load import Load, connect
 from deploy.pods import READY_TIMEOUT_S, SECRET, StatefulSet
-from harness.cluster import ROOT
+from harness.clients import connect_to
+from harness.cluster import READY, ROOT
 from harness.wait import wait_until
 
 MOVE_DEADLINE_S = 30
@@ -45,6 +48,28 @@ class ChartTest(unittest.TestCase):
         elapsed_s = time.monotonic() - began
         print(f"All pods moved, and served again within {elapsed_s:.1f} s.")
         self.assertLess(elapsed_s, MOVE_DEADLINE_S)
+
+
+class ImageTest(unittest.TestCase):
+    @isolated
+    def test_a_password_is_enough_for_a_single_node_but_not_for_a_cluster(self):
+        network = Network("kindred")
+
+        def start(name, arguments, environment):
+            mounts = [(volume(f"data-{name}"), "/var/lib/kindred", False)]
+            container = Container(name, network.attach(), arguments, environment, mounts)
+            container.start()
+            return container
+
+        for node in (start("variable", [], {"KINDRED_REQUIREPASS": "-v"}), start("flag", ["--requirepass", "-v"], {})):
+            node.wait_for_log(READY, READY_TIMEOUT_S)
+            self.assertTrue(connect_to(node.address, 6379, password="-v").set("key", "value"))
+            self.assertRaises(redis.AuthenticationError, connect_to(node.address, 6379).get, "key")
+            self.assertRaises(ConnectionRefusedError, socket.create_connection, (node.address, 16379))
+            wait_until(lambda: node.execute(*HEALTHCHECK).returncode == 0, READY_TIMEOUT_S, f"{node.name} is healthy")
+        member = start("member", ["--requirepass", "-h", "--seed", "kindred:16379"], {})
+        self.assertEqual(member.wait_for_exit(), 1)
+        self.assertIn("needs a cluster-secret", member.log())
 
 
 class ComposeTest(unittest.TestCase):
