@@ -117,6 +117,56 @@ class KeysViewTest(BrowserTest):
         browser.click(r'"set\xff\x00"')
         browser.wait_for_text("inside", ".collection")
 
+    def test_only_keys_with_siblings_are_listed(self):
+        browser = self.browser
+        self.client.mset({f"basket:{number}": 1 for number in range(120)})
+        self.client.hset("basket:agreed", "milk", 1)
+        self.put_siblings("basket:string", ["a", "b"])
+        self.put_siblings("basket:hash", [2, 3], "FIELD", "milk")
+        self.client.set("basket:" + "long" * 3000, 1)
+        self.addCleanup(self.client.delete, "basket:" + "long" * 3000)
+        self.open("keys?match=basket:")
+        browser.wait_for(".key-search [type=checkbox]").click()
+        browser.wait_for_text("for siblings.")
+        while browser.texts(".key-list button"):
+            before = browser.text(".key-list header")
+            browser.click("Scan more")
+            wait_until(lambda: browser.text(".key-list header") != before, 30, "the search goes on")
+        self.assertIn("Checked 123 keys for siblings. 1 key could not be read.", browser.text())
+        browser.click("basket:string")
+        browser.wait_for_text("2 versions")
+        self.assertCountEqual(browser.texts(".key-link"), ["basket:hash", "basket:string"])
+
+    def test_a_hash_shows_the_ttls_of_its_fields(self):
+        browser = self.browser
+        self.client.hset("login", mapping={"name": "Ada", b"token\xff": "abc"})
+        self.open("keys?key=login")
+        browser.wait_for_text("Ada", ".collection")
+        self.assertEqual(len(browser.texts(".collection th")), 2)
+        self.client.execute_command("HEXPIRE", "login", 51 * 3600 + 1800, "FIELDS", 1, b"token\xff")
+        browser.click("Refresh")
+        browser.wait_for("[data-column=Expires]")
+        self.assertEqual(dict(zip(browser.texts("[data-column=Value]"), browser.texts("[data-column=Expires]"))),
+                         {"Ada": "Never", "abc": "In 2 d 3 h"})
+
+    def test_a_stream_shows_its_groups_and_their_consumers(self):
+        browser, consumers = self.browser, "section[aria-label='Consumers of billing'] td:not(:last-child)"
+        for number in range(1, 9):
+            self.client.xadd("orders", {"item": number}, f"{number}-0")
+        self.client.xgroup_create("orders", "audit", "4-0")
+        self.client.xgroup_create("orders", "billing", 0)
+        self.client.xreadgroup("billing", HOSTILE, {"orders": ">"}, count=1)
+        self.client.xreadgroup("billing", "worker", {"orders": ">"}, count=2)
+        self.open("keys?key=orders")
+        browser.click("billing")
+        self.assertEqual(browser.texts("section[aria-label='Consumer groups'] td"),
+                         ["audit", "0", "0", "Unknown", "4-0", "billing", "2", "3", "5", "3-0"])
+        browser.wait_for(consumers)
+        self.assertEqual(browser.texts(consumers), [HOSTILE, "1", "worker", "2"])
+        self.client.xack("orders", "billing", "2-0", "3-0")
+        browser.click("Refresh")
+        browser.wait_for_text("worker\n0", consumers)
+
     def fill_collections(self, prefix, items):
         """Stores the items in one key of each type, and returns the keys with the column that shows them."""
         with self.client.pipeline(transaction=False) as pipe:

@@ -45,7 +45,7 @@ export default {
       <ui-error class="m-3" :error="error"/>
       <template v-if="result">
         <ui-table v-if="result.rows.length" :key="result.page" :label="collection.title">
-          <thead><tr><th v-for="column in collection.columns">{{ column }}</th></tr></thead>
+          <thead><tr><th v-for="column in collection.columns.slice(0, result.rows[0].length)">{{ column }}</th></tr></thead>
           <tbody>
             <tr v-for="row in result.rows">
               <td v-for="(cell, column) in row" :data-column="collection.columns[column]">

@@ -1,19 +1,20 @@
 import { link } from '../router.js';
 import CollectionCard from './collection_card.js';
-import { readVersions } from './versions.js';
+import StreamGroups from './stream_groups.js';
+import { hasSiblings, readVersions } from './versions.js';
 import VersionsCard from './versions_card.js';
 import { DataText, Loading, TypeBadge } from './widgets.js';
 
 /** One key or field. It is read only on request, so that versions never change while they are compared. */
 export default {
-  components: { CollectionCard, DataText, TypeBadge, VersionsCard },
+  components: { CollectionCard, DataText, StreamGroups, TypeBadge, VersionsCard },
   mixins: [Loading],
   props: { target: Object, search: Object },
   data: () => ({ saved: false }),
   computed: {
     keyParams: ({ search, target }) => ({ ...search, key: target.key }),
     isCollection: ({ result, target }) => target.field == null && !['string', 'none'].includes(result.type),
-    hasConflict: ({ result }) => result.versions.length > 1 || result.conflicts.length > 0,
+    hasConflict: ({ result }) => hasSiblings(result),
   },
   mounted() {
     this.$refs.heading.focus();
@@ -70,6 +71,7 @@ export default {
           </div>
           <div v-if="result.versions.length">Keep one of them, or edit one to merge them.</div>
         </ui-notice>
+        <stream-groups v-if="result.type === 'stream'" :target="target" :description="result"/>
         <collection-card v-if="isCollection" :key="result.type" :params="keyParams" :description="result"/>
         <versions-card v-else-if="result.versions.length" :target="target" :description="result" @turn="read" @saved="showSaved"/>
         <ui-card v-else><ui-empty :title="result.summary"/></ui-card>

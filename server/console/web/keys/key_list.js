@@ -4,17 +4,22 @@ import { KeyLink, Loading, TypeBadge } from './widgets.js';
 /** Returns whether search text is a glob pattern. Other text is the start of a name. */
 export const isPattern = (text) => /[*?[\\]/.test(text);
 
-/** The keys that match `search`, which is `{db, match, type}` and must not change. */
+/** The keys that match `search`, which is `{db, match, type, siblings}` and must not change. */
 export default {
   components: { KeyLink, TypeBadge },
   mixins: [Loading],
   props: { search: Object, selected: String },
   computed: {
     title: ({ result, $fmt }) => (result ? $fmt.plural(result.rows.length, 'key') + (result.complete ? '' : ' so far') : 'Keys'),
+    progress({ search, result, $fmt }) {
+      if (!search.siblings || !result) return null;
+      const failures = result.unreadable ? ` ${$fmt.plural(result.unreadable, 'key')} could not be read.` : '';
+      return `Checked ${$fmt.plural(result.checked, 'key')} for siblings.${failures}`;
+    },
   },
   created() {
-    const { db, match = '', type } = this.search;
-    this.scan = new KeyScan({ db, type, pattern: isPattern(match) ? match : `${match}*` });
+    const { db, match = '', type, siblings } = this.search;
+    this.scan = new KeyScan({ db, type, siblingsOnly: Boolean(siblings), pattern: isPattern(match) ? match : `${match}*` });
     this.more();
   },
   destroyed() {
@@ -26,7 +31,7 @@ export default {
     },
   },
   template: `
-    <ui-card class="key-list" :title="title" flush>
+    <ui-card class="key-list" :title="title" :subtitle="progress" flush>
       <ul v-if="result && result.rows.length">
         <li v-for="row in result.rows" :class="{ selected: row.name === selected }">
           <key-link :name="row.name" :params="search" :aria-current="row.name === selected"/>

@@ -1,4 +1,4 @@
-// The Keys view. Its URL holds the search (db, match, type) and the selection (key, field).
+// The Keys view. Its URL holds the search (db, match, type, siblings) and the selection (key, field).
 import { batch, databaseCount } from '../api.js';
 import { navigate, route } from '../router.js';
 import KeyDetails from './key_details.js';
@@ -11,7 +11,7 @@ export default {
   data: () => ({ form: null, searches: 0, databases: 16, TYPE_NAMES }),
   computed: {
     params: () => route.params,
-    search: ({ params }) => ({ db: Number(params.db ?? 0), match: params.match, type: params.type }),
+    search: ({ params }) => ({ db: Number(params.db ?? 0), match: params.match, type: params.type, siblings: params.siblings }),
     searchId: ({ search }) => JSON.stringify(search),
     target: ({ params, search }) => (params.key == null ? null : { db: search.db, key: params.key, field: params.field }),
   },
@@ -19,8 +19,8 @@ export default {
     searchId: {
       immediate: true,
       handler() {
-        const { db, match = '', type = '' } = this.search;
-        this.form = { db, match, type };
+        const { db, match = '', type = '', siblings } = this.search;
+        this.form = { db, match, type, siblings: Boolean(siblings) };
       },
     },
   },
@@ -29,16 +29,16 @@ export default {
   },
   methods: {
     submit() {
-      const { db, match, type } = this.form;
+      const { db, match, type, siblings } = this.form;
       this.searches += 1;
-      navigate('keys', { db, match: match || null, type: type || null });
+      navigate('keys', { db, match: match || null, type: type || null, siblings: siblings ? 'yes' : null });
       this.load(this.openExactMatch(route.params));
     },
 
     // A scan could take minutes to reach the key, and the user may not be allowed to scan.
     async openExactMatch(params) {
       const key = params.match;
-      if (!key || key.endsWith('*') || params.type) return;
+      if (!key || key.endsWith('*') || params.type || params.siblings) return;
       const [type] = await batch([['TYPE', key]], { db: this.search.db });
       const opens = type instanceof Error ? !isPattern(key) : type !== 'none';
       if (opens && route.params === params) navigate('keys', { ...params, key }, { replace: true });
@@ -56,6 +56,7 @@ export default {
         <select v-model="form.db" class="form-select" aria-label="Database" @change="submit">
           <option v-for="(_, db) in Math.max(databases, search.db + 1)" :value="db">Database {{ db }}</option>
         </select>
+        <label><input v-model="form.siblings" type="checkbox" @change="submit">With siblings</label>
         <button class="btn btn-primary">Search</button>
       </form>
       <ui-error :error="error"/>

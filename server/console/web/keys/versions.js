@@ -9,6 +9,9 @@ const REPLY_BYTES = 3 * 1024 * 1024;
 
 const fieldOption = ({ field }) => (field == null ? [] : ['FIELD', field]);
 
+/** Returns whether a reply of DINSPECT shows concurrent versions of the key or of its fields. */
+export const hasSiblings = ({ versions, conflicts }) => versions.length > 1 || conflicts.length > 0;
+
 function inspect(target, offset, length) {
   return command(['DINSPECT', target.key, ...fieldOption(target), 'RANGE', offset, length], { db: target.db });
 }
