@@ -9,7 +9,7 @@ if(KINDRED_FUZZ)
   target_compile_options(kindred_commands PRIVATE -fno-sanitize=function)
 endif()
 kindred_library(node MODULES config tls log metrics admin console peers worker node
-  DEPENDS kindred_commands OpenSSL::SSL spdlog::spdlog)
+  DEPENDS kindred_commands kindred_resolvers OpenSSL::SSL spdlog::spdlog)
 kindred_library(transfer MODULES tools/client tools/terminal tools/transfer DEPENDS kindred_storage OpenSSL::SSL)
 kindred_library(ctl MODULES tools/ctl
   DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_rocksdb kindred_transfer)

@@ -15,9 +15,9 @@ constexpr uint64_t kAdvancesGatherUs = 200'000;
 // A node that has just started considers all members down, and would log misleading advice.
 constexpr uint64_t kQuietWaitHeartbeats = 2;
 
-/// Summarizes a configuration change for the log.
+/// Summarizes a configuration change for the log. The result is empty for most steps of moves.
 std::string describe_change(const ClusterConfig& before, const ClusterConfig& after) {
-  std::string text = "Epoch " + std::to_string(after.epoch);
+  std::string text;
   if (after.generation != before.generation) {
     text += " of generation " + std::to_string(after.generation);
   }
@@ -42,9 +42,15 @@ std::string describe_change(const ClusterConfig& before, const ClusterConfig& af
   if (after.protocol_version != before.protocol_version) {
     text += ", protocol version " + std::to_string(after.protocol_version);
   }
-  text += ": " + std::to_string(after.members.size()) + " members, " +
-          std::to_string(after.moves.size()) + " partitions moving";
-  return text;
+  const auto quarters_left = [](const ClusterConfig& config) {
+    return config.moves.empty() ? 0 : 1 + 4 * config.moves.size() / config.ring.partition_count();
+  };
+  if (text.empty() && !after.moves.empty() && quarters_left(after) == quarters_left(before)) {
+    return text;
+  }
+  return "Epoch " + std::to_string(after.epoch) + text + ": " +
+         std::to_string(after.members.size()) + " members, " + std::to_string(after.moves.size()) +
+         " partitions moving";
 }
 
 Gossip with_only_rumours_about(NodeId node, Gossip gossip) {
@@ -395,8 +401,9 @@ void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime 
     }
   }
   apply_swim_effects(effects, now);
-  if (before != nullptr) {
-    self_.ports.log(LogLevel::kNotice, describe_change(*before, self_.config()));
+  const std::string change = before != nullptr ? describe_change(*before, self_.config()) : "";
+  if (!change.empty()) {
+    self_.ports.log(LogLevel::kNotice, change);
   }
   moves_.config_installed(now);
   consensus_.propose(now);

@@ -41,6 +41,7 @@ struct MembershipConfig {
   uint32_t read_quorum = 2;            // This node's default R, or kMajorityQuorum.
   uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
   Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.
+  std::vector<CommittedSetting> cluster_settings = {};  // Likewise, its initial settings.
   bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
   ProtocolRange protocols = kSupportedProtocols;
   uint64_t survey_id_seed = 0;  // It must be different each time the process starts.

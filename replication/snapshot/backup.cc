@@ -19,17 +19,6 @@ constexpr uint64_t kDelayMsPerRank = 2'000;
 
 }  // namespace
 
-bool is_partial(const membership::ClusterConfig& cluster, std::span<const NodeId> participants) {
-  const auto takes_part = [&](NodeId node) { return std::ranges::count(participants, node) != 0; };
-  for (PartitionIndex partition = 0; partition < cluster.ring.partition_count(); ++partition) {
-    const auto owners = cluster.ring.owners(partition);
-    if (2 * std::ranges::count_if(owners, takes_part) <= std::ssize(owners)) {
-      return true;
-    }
-  }
-  return false;
-}
-
 BackupCoordinator::BackupCoordinator(survey::Surveys& surveys,
                                      std::shared_ptr<const membership::ClusterConfig> cluster,
                                      Plan plan, const core::QuorumDefaults& quorum, uint64_t now_ms)
@@ -51,6 +40,8 @@ BackupCoordinator::BackupCoordinator(survey::Surveys& surveys,
     fail("no member is up; check RING STATUS");
     return;
   }
+  plan_.is_partial = plan_.is_partial && !covers_all_writes();
+  plan_.is_automatic &= !plan_.is_partial;  // It must not displace a complete backup.
   begin_step(Step::kPrepare, now_ms);
 }
 
@@ -118,47 +109,72 @@ size_t BackupCoordinator::count_missing(std::span<const NodeId> replicas) const 
   }));
 }
 
-/// The local writes of a data centre without participants are outside the backup's guarantee.
+/// Returns whether every write quorum includes a participant that has not lost data. A sloppy
+/// quorum can consist of any nodes. The old replicas of a moving partition receive all its writes.
 bool BackupCoordinator::covers_writes(PartitionIndex partition,
                                       const core::QuorumDefaults& quorum) const {
   const auto owners = cluster_->ring.owners(partition);
-  if (quorum.scope == QuorumScope::kGlobal) {
-    return count_missing(owners) < quorum_size(quorum.write, owners.size());
+  std::map<std::string, size_t> absent_by_scope;
+  for (const membership::Member& member : cluster_->members) {
+    if (!nodes_.contains(member.id) &&
+        (quorum.is_sloppy(/*is_versioned=*/true) || std::ranges::count(owners, member.id) != 0)) {
+      ++absent_by_scope[quorum.scope == QuorumScope::kLocal ? member.datacenter : ""];
+    }
   }
-  return std::ranges::all_of(sites_, [&](const std::string& site) {
-    const std::vector<NodeId> local = nodes_in(*cluster_, site, owners);
-    return local.empty() || count_missing(local) < quorum_size(quorum.write, local.size());
+  return std::ranges::all_of(absent_by_scope, [&](const auto& scope) {
+    const std::vector<NodeId> replicas = quorum.scope == QuorumScope::kLocal
+                                             ? nodes_in(*cluster_, scope.first, owners)
+                                             : std::vector(owners.begin(), owners.end());
+    return replicas.empty() || std::max(count_missing(replicas), scope.second) <
+                                   quorum_size(quorum.write, replicas.size());
   });
 }
 
-/// Returns whether every write quorum and every majority includes a participant that has not lost
-/// data. The old replicas of a moving partition receive all its writes.
-bool BackupCoordinator::covers(PartitionIndex partition) const {
+bool BackupCoordinator::covers_all_writes() const {
+  const auto takes_part = [this](NodeId node) { return nodes_.contains(node); };
+  for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
+    const auto owners = cluster_->ring.owners(partition);
+    const auto is_covered = [&](const Keyspace& keyspace) {
+      return covers_writes(partition, core::with_keyspace(quorum_, &keyspace));
+    };
+    if (2 * std::ranges::count_if(owners, takes_part) <= std::ssize(owners) ||
+        !covers_writes(partition, quorum_) ||
+        !std::ranges::all_of(cluster_->keyspaces, is_covered)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/// Returns whether every majority includes a participant that has not lost data. Without that, even
+/// a partial backup could hold half of a transaction.
+bool BackupCoordinator::can_settle(PartitionIndex partition) const {
   const auto owners = cluster_->ring.owners(partition);
   const bool lacks_site = std::ranges::any_of(owners, [this](NodeId node) {
     return !sites_.contains(cluster_->find_member(node)->datacenter);
   });
   // One of two equal sites is enough. Its logs hold every committed entry, and nothing can commit.
-  const size_t missing_max = (lacks_site ? owners.size() : owners.size() - 1) / 2;
-  return count_missing(owners) <= missing_max && covers_writes(partition, quorum_) &&
-         std::ranges::all_of(cluster_->keyspaces, [&](const Keyspace& keyspace) {
-           return covers_writes(partition, core::with_keyspace(quorum_, &keyspace));
-         });
+  return std::ranges::all_of(owners, [this](NodeId node) { return nodes_.contains(node); }) ||
+         count_missing(owners) <= (lacks_site ? owners.size() : owners.size() - 1) / 2;
 }
 
 Result<> BackupCoordinator::check_coverage() const {
+  std::string down;
+  for (const membership::Member& member : cluster_->members) {
+    if (!nodes_.contains(member.id)) {
+      down += (down.empty() ? "" : ", ") + member.name;
+    }
+  }
+  const std::string error = "acknowledged writes may exist only on nodes that are down (" + down +
+                            "); start those nodes, or remove them with RING REMOVE, and retry";
   for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
-    std::string down;
-    for (const NodeId owner : cluster_->ring.owners(partition)) {
-      if (!nodes_.contains(owner)) {
-        down += (down.empty() ? "" : ", ") + cluster_->find_member(owner)->name;
-      }
+    if (!can_settle(partition)) {
+      return make_error(error);
     }
-    if (!down.empty() && !covers(partition)) {
-      return make_error("acknowledged writes of partition " + std::to_string(partition) +
-                        " may exist only on nodes that are down (" + down +
-                        "); start those nodes, or remove them with RING REMOVE, and retry");
-    }
+  }
+  if (!down.empty() && !plan_.is_partial && !covers_all_writes()) {
+    return make_error(error +
+                      "; RING BACKUP PARTIAL or kindred-ctl backup --partial does without them");
   }
   return {};
 }
@@ -307,12 +323,15 @@ void BackupParticipant::give_up(const std::string& error, bool keeps_part) {
 void BackupSchedule::merge(const History& other, uint64_t now_ms) {
   const auto plausible = [now_ms](uint64_t ms) { return ms <= now_ms + kClockErrorMsMax ? ms : 0; };
   history_ = {std::max(plausible(history_.success_ms), plausible(other.success_ms)),
-              std::max(plausible(history_.automatic_ms), plausible(other.automatic_ms))};
+              std::max(plausible(history_.automatic_ms), plausible(other.automatic_ms)),
+              std::max(plausible(history_.partial_ms), plausible(other.partial_ms))};
 }
 
 void BackupSchedule::note_success(const Plan& plan, uint64_t now_ms) {
   attempt_ms_ = 0;
-  merge({plan.time_ms, plan.is_automatic ? plan.time_ms : 0}, now_ms);
+  merge(plan.is_partial ? History{.partial_ms = plan.time_ms}
+                        : History{plan.time_ms, plan.is_automatic ? plan.time_ms : 0},
+        now_ms);
 }
 
 bool BackupSchedule::should_start(uint64_t interval_ms, size_t rank, uint64_t now_ms) {

@@ -48,6 +48,8 @@ struct Plan {
   uint32_t generation = 0;
   uint64_t epoch = 0;
   std::vector<NodeId> participants = {};
+  /// True if the other members may have acknowledged writes that the backup lacks.
+  bool is_partial = false;
 
   /// Returns how long either side waits for a message from the other during `step`.
   uint64_t silence_ms_max(Step step) const {
@@ -59,6 +61,7 @@ struct Plan {
     io(self.id, self.name, self.time_ms, self.is_automatic, self.keep, self.lease_ms);
     io(self.generation, self.epoch);
     io.list(self.participants, membership::kMembersMax);
+    io(self.is_partial);
   }
   friend bool operator==(const Plan&, const Plan&) = default;
 };
@@ -97,8 +100,11 @@ struct StepResult {
 struct History {
   uint64_t success_ms = 0;
   uint64_t automatic_ms = 0;
+  uint64_t partial_ms = 0;  // A partial backup counts for neither of the others.
 
-  static void fields(auto& io, auto& self) { io(self.success_ms, self.automatic_ms); }
+  static void fields(auto& io, auto& self) {
+    io(self.success_ms, self.automatic_ms, self.partial_ms);
+  }
   friend bool operator==(const History&, const History&) = default;
 };
 
@@ -116,16 +122,12 @@ class LocalSteps {
   virtual void abandon(bool keeps_part) = 0;
 };
 
-/// Returns true if `participants` are not a majority of some partition's replicas. The other
-/// replicas may then have acknowledged writes that the backup lacks.
-bool is_partial(const membership::ClusterConfig& cluster, std::span<const NodeId> participants);
-
 /// Leads the members that are up through the steps of one backup (docs/design/tools.md). Times
 /// are monotonic. This class is not thread-safe.
 class BackupCoordinator {
  public:
-  /// Starts the backup, and fills in the participants and configuration version of `plan`.
-  /// `surveys` must outlive this object.
+  /// Starts the backup, and fills in the participants and configuration version of `plan`. It may
+  /// be partial only if the plan says so. `surveys` must outlive this object.
   BackupCoordinator(survey::Surveys& surveys,
                     std::shared_ptr<const membership::ClusterConfig> cluster, Plan plan,
                     const core::QuorumDefaults& quorum, uint64_t now_ms);
@@ -155,7 +157,8 @@ class BackupCoordinator {
   void end_step(uint64_t now_ms);
   void receive(NodeId from, const StepResult& result, uint64_t now_ms);
   Result<> check_coverage() const;
-  bool covers(PartitionIndex partition) const;
+  bool can_settle(PartitionIndex partition) const;
+  bool covers_all_writes() const;
   bool covers_writes(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
   size_t count_missing(std::span<const NodeId> replicas) const;
   Result<> check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;

@@ -49,7 +49,7 @@ struct Manifest {
   Participant node = {};
   std::string engine = {};
   std::vector<StoredFile> files = {};
-  bool is_partial = false;  // The same in all parts. See snapshot::is_partial().
+  bool is_partial = false;  // The same in all parts. See snapshot::Plan.
 
   friend bool operator==(const Manifest&, const Manifest&) = default;
 };

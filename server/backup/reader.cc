@@ -109,7 +109,8 @@ Result<std::string> verify_backup(const std::string& path) {
   }
   const Manifest& first = parts->front();
   return std::to_string(bytes) + " bytes from " + nodes + " of cluster " + first.cluster +
-         (first.is_partial ? "; it is partial, because a data centre was unreachable" : "");
+         (first.is_partial ? "; it is partial, and lacks the writes that only the other nodes held"
+                           : "");
 }
 
 bool verify_and_report(const std::string& path, std::ostream& out) {

@@ -667,17 +667,21 @@ constexpr Directive kDirectives[] = {
      "Number of replicas of each key (N), in all data centres together. After the cluster is formed, change it with "
      "RING REPLICAS.",
      kNumber<&Config::replicas, 1, 64>},
-    {"read-quorum", "NUMBER|majority", "majority", kRuntime,
-     "Number of replicas that must answer a read (R), capped at the number of replicas in quorum-scope.",
+    {"read-quorum", "NUMBER|majority", "majority", kCluster,
+     "Number of replicas that must answer a read (R), capped at the number of replicas in quorum-scope."
+     " After the cluster is formed, only CONFIG SET changes it, for all nodes.",
      {set_quorum<&Config::read_quorum>, print_quorum<&Config::read_quorum>}},
-    {"write-quorum", "NUMBER|majority", "majority", kRuntime,
-     "Number of replicas that must acknowledge a write (W), capped at the number of replicas in quorum-scope.",
+    {"write-quorum", "NUMBER|majority", "majority", kCluster,
+     "Number of replicas that must acknowledge a write (W), capped at the number of replicas in quorum-scope."
+     " After the cluster is formed, only CONFIG SET changes it, for all nodes.",
      {set_quorum<&Config::write_quorum>, print_quorum<&Config::write_quorum>}},
-    {"quorum-scope", "global|local", "global", kRuntime,
+    {"quorum-scope", "global|local", "global", kCluster,
      "Whether R and W count all replicas, or only those in this node's data centre. Atomic commands always need a "
-     "majority of all replicas. Use the same value on all nodes.", kChoice<&Config::quorum_scope, kQuorumScopes>},
-    {"durable-quorum", "NUMBER", "0", kRuntime,
-     "Number of replicas that must sync a write to disk before it succeeds (DW).",
+     "majority of all replicas."
+     " After the cluster is formed, only CONFIG SET changes it, for all nodes.", kChoice<&Config::quorum_scope, kQuorumScopes>},
+    {"durable-quorum", "NUMBER", "0", kCluster,
+     "Number of replicas that must sync a write to disk before it succeeds (DW)."
+     " After the cluster is formed, only CONFIG SET changes it, for all nodes.",
      kNumber<&Config::durable_quorum, 0, 16>},
     {"durability", "none|async|group", "group", kRuntime,
      "When a replica acknowledges a write: once it is in memory (`none`), written to the log (`async`), or synced to "
@@ -698,10 +702,11 @@ constexpr Directive kDirectives[] = {
      "Whether a connection's commands take effect in order within each log group, or over all keys. "
      "With `strict`, the commands that arrive together run as one transaction, which is slower across groups.",
      kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
-    {"sloppy-quorum", "versioned|yes|no", "versioned", kRuntime,
+    {"sloppy-quorum", "versioned|yes|no", "versioned", kCluster,
      "Which requests may use other nodes in place of unreachable replicas: DGET, DMGET, DPUT and DDEL "
      "(`versioned`), also Redis commands whose effects can be merged (`yes`), or none (`no`). A keyspace's SLOPPY "
-     "option overrides it for Redis commands. Use the same value on all nodes.",
+     "option overrides it for Redis commands."
+     " After the cluster is formed, only CONFIG SET changes it, for all nodes.",
      kChoice<&Config::sloppy_quorum, kSloppyQuorums>},
     {"hint-ttl-ms", "MILLISECONDS", "10800000", kRuntime,
      "Age after which a hint (a write kept for an unreachable replica) is dropped, provided that a write quorum of "

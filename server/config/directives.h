@@ -52,6 +52,11 @@ const Directive* find_directive(std::string_view name);
 /// Sets one directive. An error has no full stop.
 Result<> set_directive(Config& config, std::string_view name, std::span<const std::string> words);
 
+/// A new cluster stores its founder's values of these directives, so that no node can differ. The
+/// names are sorted.
+inline constexpr const char* kQuorumDirectives[] = {"durable-quorum", "quorum-scope", "read-quorum",
+                                                    "sloppy-quorum", "write-quorum"};
+
 struct DirectiveError {
   std::string name;
   std::string why;  // The error, worded to follow "directive 'name' ".

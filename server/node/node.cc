@@ -164,7 +164,7 @@ void Node::make_components() {
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
   local_reporter_.emplace(
       context_, LocalReporter::Sources{version_, started_us_, membership_.state(), health_,
-                                       *backups_, channel_});
+                                       *backups_, channel_, storage_, resolvers_});
   cluster_reporter_.emplace(context_, channel_.surveys(), views_, membership_.state(),
                             health_.state());
   dispatcher_.emplace(context_, channel_, membership_, *catalog_);

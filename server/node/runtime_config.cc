@@ -108,9 +108,11 @@ Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Setti
   std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
                               is_cluster_setting);
   if (parts_.channel.cluster_config() == nullptr) {
-    if (changed.cache == config_->cache && changed.log_groups == config_->log_groups &&
-        changed.auto_colocation == config_->auto_colocation &&
-        changed.auto_colocation_bytes_max == config_->auto_colocation_bytes_max) {
+    const auto is_unchanged = [&](const auto& setting) {
+      const auto print = config::find_directive(setting.first)->value.print;
+      return print(changed) == print(*config_);
+    };
+    if (std::ranges::all_of(shared, is_unchanged)) {
       return try_set(requester, local);
     }
     return refuse_setting(shared.front().first,
@@ -147,12 +149,14 @@ void RuntimeConfig::adopt_cluster_settings() {
     } else if (const std::string before = config::find_directive(name)->value.print(*config_);
                before != value) {
       context_.log.notice(fmt::format(
-          "Using {} {} instead of {}, because CONFIG SET has set it for the whole cluster", name,
-          value, before));
+          "Using {} {} instead of {}, because that is the cluster's value; CONFIG SET changes it",
+          name, value, before));
     }
   }
   publish(std::move(changed));
   parts_.health.check_memory();
+  // The caller is a step of Membership, which must not be entered again.
+  context_.tasks.run_on_main([this] { parts_.membership.apply_config(); });
 }
 
 void RuntimeConfig::rewrite(worker::Requester requester) {
@@ -279,7 +283,6 @@ void RuntimeConfig::apply(worker::Requester requester, const Settings& settings,
     }
   }
   parts_.access_log.set_entries_max(config_->acllog_max_len);
-  parts_.membership.apply_config();
   if (has_setting(settings, "requirepass")) {
     parts_.users.apply_requirepass();
   }

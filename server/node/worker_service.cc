@@ -30,7 +30,7 @@ void WorkerService::backup(ClientToken token, session::BackupRequest request) {
     result.backups = *backups;
     metrics_reply(token)(std::move(result));
   };
-  on_main([=, this] { node_.backups.begin(request.name, answer); });
+  on_main([=, this] { node_.backups.begin(request.name, request.may_be_partial, answer); });
 }
 
 std::vector<std::pair<std::string, std::string>> WorkerService::config_get(

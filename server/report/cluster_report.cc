@@ -57,6 +57,7 @@ void write_problem(MapWriter& map, const Problem& problem) {
   map.text("effect", problem.effect);
   map.text("remedy", problem.remedy);
   map.texts("nodes", problem.nodes);
+  map.maps("consequences", problem.consequences, write_problem);
 }
 
 void write_overview(MapWriter& map, const ClusterReport& report) {
@@ -433,6 +434,7 @@ void ClusterReport::add_backup(const BackupState& state) {
   if (state.interval_s != 0 && (backup_.interval_s == 0 || state.interval_s < backup_.interval_s)) {
     backup_.interval_s = state.interval_s;
   }
+  backup_.partial_ms = std::max(backup_.partial_ms, state.partial_ms);
   backup_.is_running |= state.is_running;
 }
 

@@ -1,6 +1,7 @@
 #include "server/report/diagnosis.h"
 
 #include <fmt/core.h>
+#include <map>
 #include <set>
 
 #include "replication/membership/changes/site_plan.h"
@@ -37,6 +38,14 @@ bool is_in_state(const NodeSummary& node) {
 
 bool refuses_writes(const NodeSummary& node) {
   return node.report != nullptr && node.report->condition.refuses_writes;
+}
+
+bool has_full_disk(const NodeSummary& node) {
+  return refuses_writes(node) && node.report->is_disk_full;
+}
+
+bool has_failed_disk(const NodeSummary& node) {
+  return refuses_writes(node) && !has_full_disk(node);
 }
 
 // A small node on a large shared disk is in no danger while it could store all its data again.
@@ -130,14 +139,23 @@ constexpr NodeRule kNodeRules[] = {
      .effect = "Some keys have fewer good copies, and requests for them may fail.",
      .remedy = "Read the node's log, and check the disk. Replace it, or run `RING REPAIR` once it "
                "works again."},
+    {.code = "disk-full",
+     .severity = Severity::kWarning,
+     .applies = has_full_disk,
+     .singular_verb = "has",
+     .plural_verb = "have",
+     .condition = "run out of disk space",
+     .effect = "Such a node still serves reads, but does not count towards write quorums.",
+     .remedy = "Enlarge the disk, or delete old backups and other files. The node then recovers by "
+               "itself."},
     {.code = "disk-failed",
      .severity = Severity::kWarning,
-     .applies = refuses_writes,
+     .applies = has_failed_disk,
      .singular_verb = "cannot",
      .plural_verb = "cannot",
      .condition = "write to disk",
      .effect = "Such a node still serves reads, but does not count towards write quorums.",
-     .remedy = "Free space or repair the disk, and the node recovers by itself. `INFO persistence` "
+     .remedy = "Repair the disk, and the node recovers by itself. `INFO persistence` "
                "on the node shows the error."},
     {.code = "disk-low",
      .severity = Severity::kWarning,
@@ -318,6 +336,11 @@ Finding check_partitions(const ClusterReport& report) {
       .nodes = causes};
 }
 
+std::string majority_remedy(const ClusterReport& report) {
+  return fmt::format("Ask another node first, because this one may be cut off. Otherwise, {}.",
+                     report.observed().why_no_majority);
+}
+
 Finding check_down_nodes(const ClusterReport& report) {
   const Names down = names_where(report, is_in_state<NodeState::kDown>);
   if (down.empty()) {
@@ -331,6 +354,8 @@ Finding check_down_nodes(const ClusterReport& report) {
         " If {0} is lost for good, run `RING REPLACE {1} HOST:PEERPORT NOW` or `RING REMOVE {1} "
         "NOW`.",
         is_one ? "it" : "one", is_one ? down.front() : "NODE");
+  } else {
+    remedy = majority_remedy(report);
   }
   return Problem{
       .code = "node-down",
@@ -399,8 +424,7 @@ Finding check_site_lag(const ClusterReport& report) {
 }
 
 Finding check_majority(const ClusterReport& report) {
-  const std::string& advice = report.observed().why_no_majority;
-  if (advice.empty()) {
+  if (report.observed().why_no_majority.empty()) {
     return std::nullopt;
   }
   return Problem{
@@ -408,8 +432,7 @@ Finding check_majority(const ClusterReport& report) {
       .severity = Severity::kWarning,
       .title = "This node does not reach a majority of voting members.",
       .effect = "FLUSHALL and changes to the ring, users and keyspaces fail with NOMAJORITY.",
-      .remedy = fmt::format(
-          "Ask another node first, because this one may be cut off. Otherwise, {}.", advice),
+      .remedy = majority_remedy(report),
       .nodes = names_where(report, is_in_state<NodeState::kDown>)};
 }
 
@@ -585,6 +608,73 @@ Finding check_backup_error(const ClusterReport& report) {
                             report.backup().error)};
 }
 
+Finding check_partial_backup(const ClusterReport& report) {
+  if (report.backup().partial_ms <= report.backup().success_ms) {
+    return std::nullopt;
+  }
+  return Problem{.code = "backup-partial",
+                 .severity = Severity::kWarning,
+                 .title = "The last backup is partial.",
+                 .effect = "It lacks the writes that only the unreachable nodes held.",
+                 .remedy = "Run `RING BACKUP` once they are up again."};
+}
+
+Finding check_settings(const ClusterReport& report) {
+  std::map<std::string, std::map<std::string, Names>> nodes_by_value;
+  for (const NodeSummary& node : report.nodes()) {
+    if (node.report != nullptr) {
+      for (const auto& [directive, value] : node.report->settings) {
+        nodes_by_value[directive][value].push_back(node.member->name);
+      }
+    }
+  }
+  std::erase_if(nodes_by_value, [](const auto& setting) { return setting.second.size() == 1; });
+  if (nodes_by_value.empty()) {
+    return std::nullopt;
+  }
+  Names directives;
+  std::string remedy = "Give all nodes the same values.";
+  for (const auto& [directive, values] : nodes_by_value) {
+    directives.push_back(directive);
+    for (const auto& [value, names] : values) {
+      remedy.append(" ").append(
+          nodes_sentence(names, "has", "have", fmt::format("`{} {}`", directive, value)));
+    }
+  }
+  return Problem{.code = "settings-differ",
+                 .severity = Severity::kWarning,
+                 .title = fmt::format("The nodes disagree on {}.", list_text(directives)),
+                 .effect = "Clients can rely only on the weakest of these settings.",
+                 .remedy = remedy};
+}
+
+Finding check_resolvers(const ClusterReport& report) {
+  std::set<std::string> wanted;
+  for (const auto& [id, answer] : report.observed().answers) {
+    wanted.insert(answer.resolvers.begin(), answer.resolvers.end());
+  }
+  for (const Keyspace& keyspace : report.cluster().keyspaces) {
+    wanted.insert(keyspace.resolver);
+  }
+  for (const std::string& resolver : wanted) {
+    const Names lacking = names_where(report, [&resolver](const NodeSummary& node) {
+      return node.report != nullptr && std::ranges::count(node.report->resolvers, resolver) == 0;
+    });
+    if (!lacking.empty()) {
+      return Problem{
+          .code = "resolver-missing",
+          .severity = Severity::kWarning,
+          .title = nodes_sentence(lacking, "lacks", "lack", "the resolver " + resolver),
+          .effect =
+              "In a keyspace that names it, such a node reads only the newest sibling, and refuses "
+              "commands that modify the value.",
+          .remedy = "Add the `plugin` directive on these nodes, and restart them one at a time.",
+          .nodes = lacking};
+    }
+  }
+  return std::nullopt;
+}
+
 Finding check_backup_age(const ClusterReport& report) {
   uint64_t uptime_s = 0;
   for (const auto& [id, answer] : report.observed().answers) {
@@ -648,7 +738,6 @@ Finding check_waiting(const ClusterReport& report) {
                  .nodes = names};
 }
 
-/// Among problems of equal severity, causes come before their consequences.
 std::vector<Problem> find_problems(const ClusterReport& report) {
   std::vector<Problem> problems;
   const auto add = [&](Finding finding) {
@@ -663,13 +752,57 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
   for (const NodeRule& rule : kNodeRules) {
     add(check_nodes(report, rule));
   }
-  for (const auto check : {check_links, check_failures, check_site_lag, check_stalls,
-                           check_backup_error, check_backup_age, check_transfers,
-                           check_key_migration, check_hints, check_staged, check_waiting}) {
+  for (const auto check :
+       {check_links, check_failures, check_site_lag, check_stalls, check_resolvers, check_settings,
+        check_backup_error, check_partial_backup, check_backup_age, check_transfers,
+        check_key_migration, check_hints, check_staged, check_waiting}) {
     add(check(report));
   }
-  std::ranges::stable_sort(problems, std::greater(), &Problem::severity);
   return problems;
+}
+
+bool is_one_of(const Problem& problem, std::initializer_list<std::string_view> codes) {
+  return std::ranges::count(codes, problem.code) != 0;
+}
+
+/// Returns whether `problem` follows from `cause`, which has taken some nodes out of service.
+bool follows_from(const Problem& problem, const Problem& cause) {
+  const auto is_out = [&cause](const std::string& node) {
+    return std::ranges::count(cause.nodes, node) != 0;
+  };
+  if (is_one_of(problem, {"node-down", "hints", "hints-stuck"})) {
+    return std::ranges::all_of(problem.nodes, is_out);
+  }
+  if (is_one_of(problem, {"partitions-unavailable", "no-majority"})) {
+    return std::ranges::any_of(problem.nodes, is_out);
+  }
+  // While all quorums hold, these have some other cause.
+  return (cause.severity == Severity::kCritical || cause.code == "datacenter-unreachable") &&
+         is_one_of(problem, {"requests-failing", "transactions-in-doubt", "tombstones-growing",
+                             "backup-failed", "backup-old"});
+}
+
+/// Moves each problem below its root cause, and sorts the others.
+std::vector<Problem> folded(std::vector<Problem> problems) {
+  std::vector<Problem> roots;
+  for (const std::string_view code :
+       {"datacenter-unreachable", "node-down", "disk-full", "disk-failed", "node-unresponsive",
+        "replacement-waiting", "node-starting", "node-bootstrapping"}) {
+    const auto found = std::ranges::find(problems, code, &Problem::code);
+    if (found == problems.end()) {
+      continue;
+    }
+    Problem& cause = roots.emplace_back(std::move(*found));
+    problems.erase(found);
+    for (Problem& problem : std::exchange(problems, {})) {
+      const bool follows = follows_from(problem, cause);
+      cause.severity = follows ? std::max(cause.severity, problem.severity) : cause.severity;
+      (follows ? cause.consequences : problems).push_back(std::move(problem));
+    }
+  }
+  std::ranges::move(problems, std::back_inserter(roots));
+  std::ranges::stable_sort(roots, std::greater(), &Problem::severity);
+  return roots;
 }
 
 std::string_view clause_of(const Problem& problem) {
@@ -682,18 +815,17 @@ std::string summary_of(const ClusterReport& report, const std::vector<Problem>& 
                ? "The cluster is healthy: its only node is up."
                : fmt::format("The cluster is healthy: all {} nodes are up.", report.nodes().size());
   }
-  const auto find = [&](std::string_view code) {
-    return std::ranges::find(problems, code, &Problem::code);
-  };
   const Problem& worst = problems.front();
-  if (const auto down = std::min(find("datacenter-unreachable"), find("node-down"));
-      down != problems.end() && worst.severity == Severity::kCritical) {
-    return fmt::format("{}, and {}", clause_of(*down), worst.title);
+  if (const auto harm =
+          std::ranges::find(worst.consequences, Severity::kCritical, &Problem::severity);
+      harm != worst.consequences.end()) {
+    return fmt::format("{}, and {}", clause_of(worst), harm->title);
   }
   // These problems can fail requests although every partition appears to have its quorums.
-  for (const auto code : {"requests-failing", "node-unresponsive", "links-broken",
-                          "transactions-in-doubt", "datacenter-unreachable"}) {
-    if (find(code) != problems.end()) {
+  for (const Problem& problem : problems) {
+    if (is_one_of(problem,
+                  {"requests-failing", "node-unresponsive", "links-broken", "transactions-in-doubt",
+                   "datacenter-unreachable", "resolver-missing"})) {
       return worst.title;
     }
   }
@@ -706,7 +838,7 @@ std::string summary_of(const ClusterReport& report, const std::vector<Problem>& 
 }  // namespace
 
 Diagnosis diagnose(const ClusterReport& report) {
-  const std::vector<Problem> problems = find_problems(report);
+  const std::vector<Problem> problems = folded(find_problems(report));
   return {problems.empty() ? Severity::kOk : problems.front().severity,
           summary_of(report, problems), problems};
 }

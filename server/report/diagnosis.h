@@ -23,6 +23,8 @@ struct Problem {
   std::string effect;  // What clients notice.
   std::string remedy;
   std::vector<std::string> nodes = {};
+  /// The problems that will end with this one. Its severity includes theirs.
+  std::vector<Problem> consequences = {};
 };
 
 struct Diagnosis {

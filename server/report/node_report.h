@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -57,10 +58,11 @@ struct BackupState {
   uint64_t success_ms = 0;  // The Unix time of the cluster's last backup, or 0 for none.
   uint32_t interval_s = 0;  // The value is 0 if backups are not scheduled.
   bool is_running = false;
-  std::string error = {};  // Why a backup has failed since the last successful one, or empty.
+  std::string error = {};   // Why a backup has failed since the last successful one, or empty.
+  uint64_t partial_ms = 0;  // Like `success_ms`, for a backup that may lack acknowledged writes.
 
   static void fields(auto& io, auto& self) {
-    io(self.success_ms, self.interval_s, self.is_running, self.error);
+    io(self.success_ms, self.interval_s, self.is_running, self.error, self.partial_ms);
   }
 };
 
@@ -109,6 +111,7 @@ struct NodeReport {
   uint64_t data_bytes = 0;
   uint64_t disk_free_bytes = 0;
   uint64_t disk_total_bytes = 0;  // The value is 0 if the file system could not be queried.
+  bool is_disk_full = false;
   uint64_t memory_bytes = 0;
   uint64_t memory_limit_bytes = 0;
   uint64_t clients = 0;
@@ -125,6 +128,9 @@ struct NodeReport {
   std::vector<SiteStatus> sites;
   std::optional<CacheState> cache;  // It is present if `maxmemory` is set.
 
+  std::map<std::string, std::string> settings;  // The directives on which all nodes should agree.
+  std::vector<std::string> resolvers;           // The names of its conflict resolvers, sorted.
+
   static void fields(auto& io, auto& self) {
     io(self.condition, self.is_joining, self.version, self.uptime_s, self.clock_offset_ms);
     io(self.keys, self.unique_keys, self.unique_keys_with_siblings, self.in_doubt_transactions,
@@ -133,6 +139,7 @@ struct NodeReport {
        self.memory_limit_bytes, self.clients, self.clients_max);
     io(self.scrub, self.damage_repairs);
     io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites, self.cache);
+    io(self.is_disk_full, self.settings, self.resolvers);
   }
 };
 

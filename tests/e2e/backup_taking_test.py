@@ -12,7 +12,7 @@ import threading
 import unittest
 
 import redis
-from harness.cluster import Cluster, server_program
+from harness.cluster import Cluster, ctl_program, server_program
 from harness.wait import wait_until
 
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000, "ring-partitions": 16}
@@ -170,6 +170,30 @@ class BackupTakingTest(unittest.TestCase):
         wait_until(lambda: client_of(nodes[0]).info()["members_down"] == 2, 30, "the nodes are seen down")
         with self.assertRaisesRegex(redis.ResponseError, "only on nodes that are down"):
             back_up(nodes[0], "c")
+
+    def test_a_backup_without_a_zone_fails_or_is_partial_everywhere(self):
+        cluster = Cluster(6, {**DIRECTIVES, "backup-dir": self.backups})
+        self.addCleanup(cluster.destroy)
+        for number, node in enumerate(cluster.nodes):
+            node.set_option("zone", f"zone-{number // 2}")
+        cluster.start()
+        first = cluster.nodes[0]
+
+        def ctl(*words, at=first):
+            return run(ctl_program(), "-p", str(at.port), *words).stdout
+
+        wait_until(lambda: "healthy" in ctl("status"), 60, "the ring is settled")
+        self.assertIn("is complete", ctl("backup", "--partial", "whole"))
+        for node in cluster.nodes[4:]:
+            node.kill()  # If they were only cut off, they could still acknowledge a DPUT.
+        for node in cluster.nodes[:4]:
+            cluster.wait_for_members(node, 4)
+        self.assertRaisesRegex(redis.ResponseError, "only on nodes that are down", back_up, first)
+        wait_until(lambda: not any(status(node, "in_progress") for node in cluster.nodes[:4]), 60, "it is undone")
+        self.assertIn("is partial", ctl("backup", "--partial", "outage"))
+        self.assertRegex(ctl("verify", self.backups / "outage"), r"is\s+partial")
+        wait_until(lambda: "The last backup is partial." in ctl("status", at=cluster.nodes[1]), 60, "it is reported")
+        self.assertIn("is partial", ctl("restore", self.backups / "outage", at=self.start(1).nodes[0]))
 
     def test_the_schedule_takes_one_backup_per_interval_and_outlives_its_node(self):
         cluster = self.start(3, {"backup-interval": 10**9})

@@ -116,7 +116,9 @@ class DatacenterRingTest(unittest.TestCase):
         command(west[0], "SET plain:0 lost")
         command(east[0], "SET local kept")
         self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS", command, east[0], "INCR job:1")
-        self.assertIn("RING REMOVE DATACENTER west FORCE", str(ring(east[0], "REPORT")))
+        outage, = [one for one in ring(east[0], "REPORT")["problems"] if one["severity"] != "info"]
+        self.assertEqual(outage["title"], "Data centre west is unreachable.")
+        self.assertIn("RING REMOVE DATACENTER west FORCE", outage["remedy"])
         self.assertRaisesRegex(redis.ResponseError, "one that remains", command, east[0],
                                "RING REMOVE DATACENTER east FORCE")
         command(east[0], "RING REMOVE DATACENTER west FORCE")
@@ -172,7 +174,9 @@ class DatacenterRingTest(unittest.TestCase):
         wait_until(lambda: is_ready(admin_port), TIMEOUT_S, "the isolated node is ready")
         command(east, "SET local kept")
 
-        self.assertIn("partial", str(command(east, "RING BACKUP outage")))
+        self.assertRaisesRegex(redis.ResponseError, "RING BACKUP PARTIAL", command, east, "RING BACKUP refused")
+        wait_until(lambda: not ring(east, "REPORT")["backup"]["running"], TIMEOUT_S, "the backup is undone")
+        self.assertIn("partial", str(command(east, "RING BACKUP outage PARTIAL")))
         self.assertIn("it is partial", str(self.ctl(east, "verify", f"{backups}/outage")))
         target = self.start(Cluster(1, SMALL)).nodes[0]
         self.ctl(target, "restore", f"{backups}/outage")

@@ -108,6 +108,7 @@ class StorageErrorTest(DisksTest):
         with self.assertRaisesRegex(redis.ResponseError, "UNSAFE .*node-3 cannot write to its disk"):
             client_of(nodes[0]).execute_command("RING", "CANSTOP", "node-2")
         self.assertEqual(info(nodes[2], "kindred")["not_ready_reason"], "storage refuses writes")
+        self.assertIn("Node node-3 has run out of disk space, but", str(client_of(nodes[0]).execute_command("RING", "REPORT")))
         disk.empty()
         wait_until(lambda: storage_status(nodes[2]) == "ok", 30, "the disk takes writes again")
         self.wait_equal(nodes[2], acknowledged, 30)

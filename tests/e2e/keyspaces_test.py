@@ -2,6 +2,7 @@
 
 import pathlib
 import shutil
+import subprocess
 import tempfile
 import unittest
 
@@ -71,6 +72,32 @@ class KeyspacesTest(unittest.TestCase):
             self.assertEqual(node.incr("other"), 1)
             with self.assertRaisesRegex(redis.ResponseError, "unknown resolver 'nosuch'"):
                 node.execute_command("KEYSPACE", "SET", "a*", "RESOLVER", "nosuch")
+
+    def test_a_resolver_must_be_loaded_on_all_nodes(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        root, plugin = pathlib.Path(__file__).resolve().parents[2], f"{folder}/resolver.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-I", root, "-o", plugin, root / "tests/unit/plugins_api/test_resolver.c"],
+                       check=True)
+        cluster = Cluster(3, MEMORY)
+        self.addCleanup(cluster.destroy)
+        first, second, third = cluster.nodes
+        for node in (first, second):
+            node.set_option("plugin", plugin)
+        cluster.start()
+
+        def use(resolver):
+            return redis_cli(first.port, "KEYSPACE", "SET", "a*", "RESOLVER", resolver)
+
+        self.assertIn(f"{third.name} lacks the resolver 'pure-c'", use("pure-c"))
+        self.assertIn(f"Node {third.name} lacks the resolver pure-c.", redis_cli(first.port, "RING", "REPORT"))
+        third.stop()
+        self.assertIn(f"{third.name} did not confirm", use("pure-c"))
+        self.assertEqual(use("union"), "OK")
+        third.set_option("plugin", plugin)
+        third.start()
+        third.wait_ready()
+        cluster.settle()
+        self.assertEqual(use("pure-c"), "OK")
 
     def test_an_unknown_resolver_stops_the_start(self):
         cluster = Cluster(1, {**MEMORY, "keyspace": ("a*", "resolver", "nosuch")})

@@ -20,6 +20,10 @@ def codes(report):
     return [problem["code"] for problem in report["problems"]]
 
 
+def consequences(report):
+    return [problem["code"] for problem in report["problems"][0]["consequences"]]
+
+
 def column(report, field):
     return [node[field] for node in report["nodes"]]
 
@@ -74,8 +78,8 @@ class ReportTest(unittest.TestCase):
 
         second.pause()
         self.assertEqual(sorted(ring(first, "HISTORY")["missing"]), [second.name, third.name])
-        report = await_report(
-            first, lambda report: codes(report)[:3] == ["partitions-unavailable", "node-down", "no-majority"])
+        report = await_report(first, lambda report: codes(report)[0] == "node-down"
+                              and consequences(report)[:2] == ["partitions-unavailable", "no-majority"])
         self.assertEqual((report["severity"], report["partitions_unavailable"]), ("critical", 16))
         second.resume()
         third.start()
@@ -103,6 +107,7 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(report["nodes"][3]["state"], "joining")
         connect(new).config_set("background-rate", "64mb")
         self.assertEqual(column(await_problems(second), "partitions"), [12] * 4)
+        self.assertLess(second.log().count("Epoch "), 12, second.log())
 
     def test_the_history_counts_each_client_request_once(self):
         nodes = self.start()
@@ -158,6 +163,26 @@ class ReportTest(unittest.TestCase):
         client.rpush("numbers", *range(50_000))
         client.sort("numbers", alpha=True)
         self.assertIn("SORT", [entry["args"][0] for entry in ring(node, "SLOWLOG")["entries"]])
+
+    def test_different_settings_are_reported(self):
+        first, _, third = self.start()
+        connect(third).config_set("pipeline-order", "strict")
+        problem, = await_problems(first, "settings-differ")["problems"]
+        self.assertIn(f"Node {third.name} has `pipeline-order strict`.", problem["remedy"])
+
+    def test_all_nodes_use_the_quorums_of_the_cluster(self):
+        first, _, third = nodes = self.start(3, {"write-quorum": 3})
+        third.stop()
+        third.set_option("write-quorum", 1)
+        third.start()
+        third.wait_ready()
+        await_problems(first)
+        self.assertIn("Using write-quorum 3 instead of 1", third.log())
+        connect(third).config_set("read-quorum", 1)
+        for node in nodes:
+            await_report(node, lambda report: (report["read_quorum"], report["write_quorum"]) == (1, 3))
+        first.kill()
+        self.assertRaisesRegex(redis.ResponseError, "NOQUORUM|NOREPLICAS", connect(third).set, "key", "value")
 
     def test_a_failed_backup_is_reported_until_one_succeeds(self):
         first, second = self.start(2, {"storage-engine": "rocksdb"})

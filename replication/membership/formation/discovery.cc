@@ -273,6 +273,7 @@ void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protoc
   config->members = std::move(members);
   config->tag_keys.push_back(random_tag_key(self_.ports));
   config->keyspaces = self_.settings.keyspaces;
+  config->settings = self_.settings.cluster_settings;
   if (const Result<> layered = add_layers(config.get()); !layered) {
     return self_.fail("cannot form a cluster with the configured keyspaces: " + layered.error());
   }

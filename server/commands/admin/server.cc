@@ -7,6 +7,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/introspection.h"
+#include "protocol/resp/ascii.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
@@ -440,18 +441,20 @@ void run_help(Call& call) {
 }
 
 void run_ring_backup(Call& call) {
-  if (call.args().size() > 3) {
+  const bool may_be_partial = resp::equals_ignoring_case(call.args().back(), "partial");
+  const size_t names = call.args().size() - (may_be_partial ? 3 : 2);
+  if (names > 1) {
     return call.error("ERR wrong number of arguments for 'ring|backup' command");
   }
-  const bool is_named = call.args().size() == 3;
+  const bool is_named = names == 1;
   const std::string name(is_named ? call.arg(2) : "");
   if (is_named && !is_valid_backup_name(name)) {
     return call.error(
         "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must "
         "not start with '.'");
   }
-  const auto request = [name](session::NodeService& service, ClientToken token) {
-    service.backup(token, {name});
+  const auto request = [name, may_be_partial](session::NodeService& service, ClientToken token) {
+    service.backup(token, {name, may_be_partial});
   };
   request_ring_metrics(call, request, render_backups);
 }

@@ -451,7 +451,7 @@ constexpr CommandSpec kRingSubcommands[] = {
      .since = "0.9.0",
      .complexity = "O(N) in the size of the data",
      .summary = "Backs up the cluster. A backup without a name is subject to backup-keep.",
-     .syntax = "[name]",
+     .syntax = "[name] [PARTIAL]",
      .tips = kNondeterministic,
      .audited = true},
     ring_ranking("ring|bigkeys", run_ring_bigkeys,

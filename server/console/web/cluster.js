@@ -23,7 +23,7 @@ export const isDenied = () => cluster.error?.code === 'NOPERM';
 /** Returns whether a node of the report is out of contact. */
 export const isDown = (node) => node.state === 'down' || node.state === 'unresponsive';
 
-const DELIVERY_PROBLEMS = ['links-broken', 'disk-failed', 'hints-stuck', 'node-starting'];
+const DELIVERY_PROBLEMS = ['links-broken', 'disk-full', 'disk-failed', 'hints-stuck', 'node-starting'];
 
 /** Returns whether nothing is known to keep a node from receiving its hints. */
 export function receivesHints(report, node) {

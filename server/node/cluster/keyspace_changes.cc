@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <string>
 
+#include "plugins/resolvers/builtin.h"
+#include "replication/base/fields.h"
 #include "replication/membership/changes/key_edits.h"
+#include "server/report/node_report.h"
 
 namespace kindred::node {
 namespace {
@@ -37,20 +40,57 @@ Result<uint64_t> apply_request(const session::KeyspaceRequest& request, Keyspace
   return count;
 }
 
+bool is_builtin_resolver(std::string_view name) {
+  plugins::ResolverRegistry builtin;
+  return plugins::resolvers::register_builtin_resolvers(&builtin).ok() && builtin.knows(name);
+}
+
+/// `answers` are the members' encoded report::NodeReport. The error is a reply.
+Result<> check_all_have(const std::string& resolver, const membership::ClusterConfig& cluster,
+                        const survey::Answers& answers) {
+  for (const membership::Member& member : cluster.members) {
+    const auto answer = answers.find(member.id);
+    const auto status =
+        answer != answers.end() ? codec::decode<report::NodeReport>(answer->second) : std::nullopt;
+    if (!status) {
+      return make_error("TRYAGAIN node " + member.name +
+                        " did not confirm that it has the resolver '" + resolver +
+                        "'; retry when it is up");
+    }
+    if (std::ranges::count(status->resolvers, resolver) == 0) {
+      return make_error("ERR node " + member.name + " lacks the resolver '" + resolver +
+                        "'; load its plugin on all nodes first");
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
-void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
-                                       uint64_t waited_ms) {
-  if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
-    waiting_.emplace_back([this, request, done, waited_ms] {
-      change_keyspaces(request, done, waited_ms + kWaitingRetryMs);
-    });
-    return retry_timer_.active() ? void() : retry_timer_.start(kWaitingRetryMs);
-  }
+void KeyspaceChanges::change_keyspaces(const session::KeyspaceRequest& request, const Done& done) {
   const std::string& resolver = request.keyspace.resolver;
-  if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
+  if (request.kind != session::KeyspaceRequest::kSet || is_builtin_resolver(resolver)) {
+    return commit(request, done);
+  }
+  if (!resolvers_.knows(resolver)) {
     return done(
         make_error("ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_)));
+  }
+  const auto answered = [this, request, done](const survey::Answers& answers, uint64_t /*now_us*/) {
+    const Result<> checked = check_all_have(request.keyspace.resolver, *cluster_config(), answers);
+    checked ? commit(request, done) : done(make_error(checked.error()));
+  };
+  const uint64_t timeout_us = uint64_t{context_.config->request_timeout_ms} * 1000;
+  channel_.surveys().ask(
+      {.topic = survey::Topic::kStatus, .deadline_us = io::Loop::mono_us() + timeout_us}, answered);
+}
+
+void KeyspaceChanges::commit(const session::KeyspaceRequest& request, const Done& done,
+                             uint64_t waited_ms) {
+  if (!migration_driver_->is_idle() && waited_ms < kRunningMigrationWaitMs) {
+    waiting_.emplace_back(
+        [this, request, done, waited_ms] { commit(request, done, waited_ms + kWaitingRetryMs); });
+    return retry_timer_.active() ? void() : retry_timer_.start(kWaitingRetryMs);
   }
   Keyspaces wanted = cluster_config()->keyspaces;
   const auto count = std::make_shared<Result<uint64_t>>(apply_request(request, &wanted));

@@ -35,13 +35,13 @@ class KeyspaceChanges final : private colocation::MigrationDriverPorts,
 
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
   /// configuration. If a key migration is running, the change first waits for it for a while.
-  /// `waited_ms` is for that repetition.
-  void change_keyspaces(const session::KeyspaceRequest& request, const Done& done,
-                        uint64_t waited_ms = 0);
+  /// A plugin's resolver must be loaded on all members.
+  void change_keyspaces(const session::KeyspaceRequest& request, const Done& done);
   /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
   void cluster_changed(const membership::ClusterConfig* before);
 
  private:
+  void commit(const session::KeyspaceRequest& request, const Done& done, uint64_t waited_ms = 0);
   void tick_key_migration();
   void tick_colocation();
   void log_colocations(const membership::ClusterConfig& before);

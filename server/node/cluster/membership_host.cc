@@ -7,6 +7,7 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "replication/base/fields.h"
+#include "server/config/directives.h"
 #include "server/io/address.h"
 #include "server/io/random_number.h"
 
@@ -192,6 +193,10 @@ membership::MembershipConfig MembershipHost::membership_config() const {
   config.survey_id_seed = io::random_number();
   for (const Keyspace& keyspace : context_.config->keyspaces) {
     static_cast<void>(put_keyspace(config.keyspaces, keyspace));
+  }
+  for (const char* name : config::kQuorumDirectives) {
+    config.cluster_settings.push_back(
+        {name, config::find_directive(name)->value.print(*context_.config)});
   }
   return config;
 }

@@ -64,7 +64,7 @@ std::shared_ptr<BackupSteps::Job> BackupSteps::make_job(const snapshot::Plan& pl
                             .is_automatic = plan.is_automatic,
                             .node = named(channel_.self_id()),
                             .engine = storage_.engine_name(),
-                            .is_partial = snapshot::is_partial(*cluster, plan.participants)};
+                            .is_partial = plan.is_partial};
   std::ranges::transform(plan.participants, std::back_inserter(manifest.participants), named);
 
   using Layout = backup::PartWriter::Layout;

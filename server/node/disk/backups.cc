@@ -48,7 +48,7 @@ uint64_t Backups::cluster_ms() const {
   return context_.workers.main().state().refresh_now().cluster_ms;
 }
 
-void Backups::begin(const std::string& name, Done done) {
+void Backups::begin(const std::string& name, bool may_be_partial, Done done) {
   if (is_running()) {
     return done(
         make_error("another backup is in progress; retry when backup_in_progress in INFO is 0"));
@@ -61,7 +61,8 @@ void Backups::begin(const std::string& name, Done done) {
       .time_ms = now_ms,
       .is_automatic = name.empty(),
       .keep = config.backup_keep,
-      .lease_ms = std::max(kBackupLeaseMsMin, uint64_t{config.request_timeout_ms} * 2)};
+      .lease_ms = std::max(kBackupLeaseMsMin, uint64_t{config.request_timeout_ms} * 2),
+      .is_partial = may_be_partial};
   context_.log.notice("Backup '" + plan.name + "' started");
   done_ = std::move(done);
   schedule_.note_attempt(now_ms);
@@ -110,12 +111,12 @@ Result<Backups::Summaries> Backups::conclude() {
   if (const Result<>& result = coordinator_->result(); !result) {
     ++failures_;
     last_error_ = result.error();
-    success_before_error_ms_ = schedule_.history().success_ms;
+    history_before_error_ = schedule_.history();
     context_.log.warning("Backup '" + coordinator_->plan().name + "' failed: " + last_error_);
     return make_error(last_error_);
   }
   const auto cluster = channel_.cluster_config();
-  const bool is_partial = snapshot::is_partial(*cluster, coordinator_->plan().participants);
+  const bool is_partial = coordinator_->plan().is_partial;
   Summaries summaries;
   for (const membership::Member& member : cluster->members) {
     summaries.push_back({member.name, coordinator_->directory_of(member.id), is_partial});
@@ -138,7 +139,7 @@ void Backups::check_schedule() {
       std::ranges::count_if(peers, [this](NodeId peer) { return peer < channel_.self_id(); }));
   if (++schedule_checks_ > kHistoryExchangesMin && !is_running() &&
       schedule_.should_start(interval_ms, rank, cluster_ms())) {
-    begin("", [](const Result<Summaries>&) {});
+    begin("", /*may_be_partial=*/false, [](const Result<Summaries>&) {});
   }
 }
 
@@ -160,7 +161,8 @@ void Backups::load_history() {
   std::istringstream text(file ? file->value_or("0 0") : "");
   snapshot::History history;
   if (text >> history.success_ms >> history.automatic_ms) {
-    schedule_.merge(history, history.success_ms);
+    text >> history.partial_ms;  // Version 0.10 lacks it.
+    schedule_.merge(history, std::max(history.success_ms, history.partial_ms));
   } else {
     context_.log.warning(
         "'" + directory_.path_of(kBackupHistoryFile) +
@@ -170,8 +172,9 @@ void Backups::load_history() {
 
 void Backups::save_history() {
   const snapshot::History& history = schedule_.history();
-  const std::string text =
-      std::to_string(history.success_ms) + " " + std::to_string(history.automatic_ms) + "\n";
+  const std::string text = std::to_string(history.success_ms) + " " +
+                           std::to_string(history.automatic_ms) + " " +
+                           std::to_string(history.partial_ms) + "\n";
   checkpoints_.run_or_warn("record the time of the last backup",
                            [this, text] { return directory_.write(kBackupHistoryFile, text); });
 }

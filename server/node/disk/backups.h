@@ -29,13 +29,14 @@ class Backups {
 
   /// Backs up the cluster. If `name` is empty, the backup is named after the time, and retention
   /// applies to it.
-  void begin(const std::string& name, Done done);
+  void begin(const std::string& name, bool may_be_partial, Done done);
 
   metrics::BackupMetrics metrics() const;
+  const snapshot::History& history() const { return schedule_.history(); }
   /// Returns why the last backup that this node began failed, or an empty string if none has failed
   /// since the cluster's last successful backup.
   std::string last_error() const {
-    return schedule_.history().success_ms == success_before_error_ms_ ? last_error_ : "";
+    return schedule_.history() == history_before_error_ ? last_error_ : "";
   }
 
  private:
@@ -63,7 +64,7 @@ class Backups {
   uint64_t schedule_checks_ = 0;
   uint64_t failures_ = 0;
   std::string last_error_;
-  uint64_t success_before_error_ms_ = 0;
+  snapshot::History history_before_error_;
   io::Timer tick_timer_{context_.workers.main_loop(), [this] { tick(); }};
   io::Timer schedule_timer_{context_.workers.main_loop(), [this] { check_schedule(); }};
 };

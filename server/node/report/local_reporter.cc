@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
@@ -11,6 +12,7 @@
 
 #include "replication/base/fields.h"
 #include "replication/core/sites.h"
+#include "server/config/directives.h"
 #include "server/config/resources.h"
 #include "server/node/cluster/key_counts.h"
 #include "server/worker/reports.h"
@@ -243,6 +245,14 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
     node.disk_free_bytes = disk.available;
     node.disk_total_bytes = disk.capacity;
   }
+  node.is_disk_full = sources_.storage.worst_fault() == StorageFault::kFull;
+  const auto add_setting = [&](const char* name) {
+    node.settings[name] = config::find_directive(name)->value.print(config);
+  };
+  // A cluster that 0.10 has formed stores no quorums until CONFIG SET changes them.
+  std::ranges::for_each(config::kQuorumDirectives, add_setting);
+  std::ranges::for_each(std::array{"pipeline-order", "durability", "storage-engine"}, add_setting);
+  node.resolvers = sources_.resolvers.names();
   node.memory_bytes = anonymous_memory_bytes();
   node.memory_limit_bytes = memory_limit_bytes_;
   node.clients_max = config.maxclients;
@@ -261,9 +271,9 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
     node.waiting.push_back({waiting.name, membership::address_text(waiting.peer_address),
                             waiting.zone, waiting.datacenter});
   }
-  const metrics::BackupMetrics backups = sources_.backups.metrics();
-  node.backup = {backups.last_success_s * 1000, config.backup_interval_s, backups.is_running,
-                 sources_.backups.last_error()};
+  const Backups& backups = sources_.backups;
+  node.backup = {backups.history().success_ms, config.backup_interval_s,
+                 backups.metrics().is_running, backups.last_error(), backups.history().partial_ms};
   return node;
 }
 

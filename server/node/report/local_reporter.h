@@ -34,6 +34,8 @@ class LocalReporter {
     const HealthHost& health;
     const Backups& backups;
     PeerChannel& channel;
+    const StorageLifecycle& storage;
+    const plugins::ResolverRegistry& resolvers;
   };
 
   LocalReporter(const NodeContext& context, const Sources& sources);

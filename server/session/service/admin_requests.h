@@ -39,7 +39,7 @@ struct TransferSummary {
 struct BackupSummary {
   std::string node;
   std::string directory;    // The backup's path on that member's machine, or empty if it was down.
-  bool is_partial = false;  // True if some partition had no majority.
+  bool is_partial = false;  // True if the backup may lack acknowledged writes.
 };
 
 /// A node's ring metrics, summed over its workers.

@@ -45,6 +45,7 @@ struct MemberStatus {
 
 struct BackupRequest {
   std::string name;  // If empty, the backup is named after the current time.
+  bool may_be_partial = false;
 };
 
 /// The interface through which sessions use the node. Each worker implements it.

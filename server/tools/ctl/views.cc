@@ -32,6 +32,9 @@ void print_problems(Output& out, const Json& report) {
     out.paragraph(text_at(problem, "title"), "* ");
     out.paragraph(text_at(problem, "effect"), "  Effect: ");
     out.paragraph(text_at(problem, "remedy"), "  Remedy: ");
+    for (const Json& consequence : problem.at("consequences")) {
+      out.paragraph(text_at(consequence, "title"), "  Result: ");
+    }
   }
 }
 
@@ -404,8 +407,8 @@ Ending run_can_stop(NodeClient& node, Output& out, const std::string& name) {
   const Answer verdict = node.call_slow({"RING", "CANSTOP", member});
   if (verdict) {
     out.paragraph(
-        fmt::format("Yes, {} can stop: every partition that it holds keeps its quorum. Run `RING "
-                    "DRAIN` on it first, and stop no other node until it is back.",
+        fmt::format("Yes, {0} can stop: every partition that it holds keeps its quorum. Run "
+                    "`kindred-ctl drain {0}` first, and stop no other node until it is back.",
                     member));
     return out.finish({{"node", member}, {"can_stop", true}, {"reason", ""}});
   }

@@ -375,6 +375,11 @@ class BackupRestore {
       }
     }
     target.call({"DEL", kUnfinishedRestoreKey});
+    if (const auto& manifest = parts_.front().manifest; manifest && manifest->is_partial) {
+      status_.notice(
+          "warning: this backup is partial, so the writes that only its unreachable nodes held are "
+          "missing");
+    }
     return status_.result();
   }
 

@@ -40,10 +40,10 @@ TEST(Compatibility, ControlMessagesMatchTheRecording) {
       encode_control(survey::Reply{1, survey::Topic::kHistory, "answer"}),
       encode_control(ProgressNotice{1}),
       codec::encode(health::Report{1, 9, health::Lifecycle::kDrained, true, {3, 4}, {5}}),
-      codec::encode(
-          snapshot::Request{snapshot::Step::kSettle, {12, "monday", 3, true, 4, 5, 6, 7, {8, 9}}}),
+      codec::encode(snapshot::Request{snapshot::Step::kSettle,
+                                      {12, "monday", 3, true, 4, 5, 6, 7, {8, 9}, true}}),
       codec::encode(snapshot::StepResult{snapshot::StepResult::Status::kFailed, "no"}),
-      codec::encode(snapshot::History{1, 2}),
+      codec::encode(snapshot::History{1, 2, 3}),
       codec::encode(catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 2}),
       codec::encode(catalog::CatalogInventory{true, 2, {}}),
       codec::encode(catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {1, 2}})};

@@ -34,6 +34,9 @@ class DiagnosisTest : public testing::Test {
                   problem.remedy.ends_with('.'))
           << problem.code;
       text.append(text.empty() ? "" : " ").append(problem.code);
+      for (const Problem& consequence : problem.consequences) {
+        text.append(">").append(consequence.code);
+      }
     }
     return text;
   }
@@ -63,16 +66,40 @@ TEST_F(DiagnosisTest, AHealthyClusterHasNoProblems) {
 TEST_F(DiagnosisTest, OneNodeDownIsAWarningAndTwoAreCritical) {
   seen_.live.erase(3);
   seen_.answers[1].hints = seen_.answers[2].hints = {{3, 600, 1, 700'000}};
-  ASSERT_EQ(codes(), "node-down hints");
+  ASSERT_EQ(codes(), "node-down>hints");
   EXPECT_EQ(diagnosis().severity, Severity::kWarning);
   EXPECT_EQ(diagnosis().summary, "Node n3 is down, but all keys can be read and written.");
-  EXPECT_EQ(diagnosis().problems[1].title, "1,200 hints are waiting for n3.");
+  EXPECT_EQ(diagnosis().problems[0].consequences[0].title, "1,200 hints are waiting for n3.");
   seen_.live.erase(2);
   seen_.why_no_majority = "start them";
-  EXPECT_EQ(codes(), "partitions-unavailable node-down no-majority hints");
+  EXPECT_EQ(codes(), "node-down>partitions-unavailable>no-majority>hints");
+  EXPECT_TRUE(diagnosis().problems[0].remedy.ends_with("start them."));
   EXPECT_EQ(diagnosis().severity, Severity::kCritical);
   EXPECT_EQ(diagnosis().summary,
             "Nodes n2 and n3 are down, and 16 of 16 partitions have no quorum.");
+}
+
+TEST_F(DiagnosisTest, FullDisksAreOneProblem) {
+  for (const NodeId id : {1, 2, 3}) {
+    seen_.answers[id].condition.refuses_writes = seen_.answers[id].is_disk_full = true;
+    seen_.answers[id].load.traffic = {1000, 500, 500};
+  }
+  EXPECT_EQ(codes(), "disk-full>partitions-unavailable>requests-failing");
+  EXPECT_EQ(diagnosis().severity, Severity::kCritical);
+  EXPECT_TRUE(
+      diagnosis().summary.starts_with("Nodes n1, n2 and n3 have run out of disk space, and"));
+}
+
+TEST_F(DiagnosisTest, AFailureDoesNotHideWhatItCannotHaveCaused) {
+  seen_.live.erase(3);
+  seen_.answers[1].hints = {{2, 1, 1, 1}};
+  seen_.answers[1].load.traffic = {1000, 500, 500};
+  EXPECT_EQ(codes(), "requests-failing node-down hints");
+}
+
+TEST_F(DiagnosisTest, AKeyspaceNeedsItsResolverEvenIfNoNodeHasIt) {
+  cluster_->keyspaces.emplace_back().resolver = "carts";
+  EXPECT_EQ(codes(), "resolver-missing");
 }
 
 TEST_F(DiagnosisTest, AWaitingReplacementSaysWhy) {

@@ -41,6 +41,12 @@ export default {
           <dl class="row gy-2 my-0">
             <div class="col-md-6"><dt>Effect on clients</dt><dd><ui-prose :text="problem.effect"/></dd></div>
             <div class="col-md-6"><dt>What to do</dt><dd><ui-prose :text="problem.remedy"/></dd></div>
+            <div v-if="problem.consequences.length" class="col-12">
+              <dt>Consequences</dt>
+              <dd v-for="result in problem.consequences" :key="result.code">
+                <details><summary>{{ result.title }}</summary><ui-prose :text="result.effect"/></details>
+              </dd>
+            </div>
           </dl>
         </article>
       </ui-card>
@@ -54,8 +60,9 @@ export default {
                    :note="$fmt.plural(report.errors_per_s, 'error') + ' per second'"/>
           <ui-stat label="Latency, p99" :value="$fmt.micros(report.p99_us)"
                    :note="report.p50_us === null ? 'No recent requests' : 'Median ' + $fmt.micros(report.p50_us)"/>
-          <ui-stat label="Keys, estimated" :value="$fmt.compact(report.keys)"
-                   :note="$fmt.count(report.keys_with_siblings) + ' with siblings'"/>
+          <ui-stat label="Keys, estimated" :value="$fmt.compact(report.keys)" note="0 with siblings">
+            <a v-if="report.keys_with_siblings" :href="link('keys', { siblings: 'yes' })">{{ $fmt.count(report.keys_with_siblings) }} with siblings</a>
+          </ui-stat>
           <ui-stat label="Hints waiting" :value="$fmt.count(hints)" :data-tone="hints > 0 && 'warning'" note="Nothing to deliver">
             <a v-if="hints" href="#ring">For {{ $fmt.names(hintTargets) }}</a>
           </ui-stat>
