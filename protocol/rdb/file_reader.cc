@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "protocol/rdb/fields.h"
+#include "protocol/rdb/opcode.h"
 #include "protocol/rdb/payload.h"
 #include "protocol/rdb/value_type.h"
 #include "replication/types/stream/stream.h"
@@ -15,22 +16,6 @@ namespace kindred::rdb {
 namespace {
 
 constexpr size_t kBufferBytes = 1 << 20;
-
-/// RDB opcodes, which appear in place of a value type.
-enum class Opcode : uint8_t {
-  kSlotImport = 243,  // Only in Valkey. Redis uses the number for key metadata.
-  kSlotInfo = 244,
-  kFunction = 245,
-  kModuleData = 247,
-  kIdleTime = 248,
-  kFrequency = 249,
-  kNote = 250,
-  kSizes = 251,
-  kExpiryMs = 252,
-  kExpirySeconds = 253,
-  kDatabase = 254,
-  kEnd = 255,
-};
 
 constexpr uint16_t kVersionOfChecksum = 5;
 constexpr uint64_t kNameBytesMax = 512ULL << 20;
@@ -64,7 +49,15 @@ FileReader::Next FileReader::next(FileKey* key) {
   key->name = string();
   key->payload.push_back(static_cast<char>(mark));
   keep(&key->payload, payload_bytes_max_);
-  skip_value(mark);
+  if (!skip_value(mark) && ok()) {
+    constexpr size_t kShownBytesMax = 200;
+    fail("key '" + key->name.substr(0, kShownBytesMax) + "' in database " +
+         std::to_string(database_) + ": " + describe_unsupported_type(mark, version_) +
+         " is unsupported and cannot be skipped");
+    defect_ +=
+        "; delete that key at the source and save again, or move the other keys with `kindred-ctl "
+        "copy`";
+  }
   key->payload_bytes += 1 + kept();
   if (key->payload_bytes > payload_bytes_max_) {
     key->payload = {};
@@ -135,7 +128,6 @@ bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
 }
 
 void FileReader::read_library() {
-  ++functions_;
   if (on_library_) {
     on_library_(string());
   } else {
@@ -164,7 +156,7 @@ void FileReader::check_end() {
   }
 }
 
-void FileReader::skip_value(uint8_t type) {
+bool FileReader::skip_value(uint8_t type) {
   const auto known = value_type_of(type, version_);
   switch (known) {
     case ValueType::kString:
@@ -176,40 +168,50 @@ void FileReader::skip_value(uint8_t type) {
     case ValueType::kHashListpack:
     case ValueType::kSortedSetListpack:
     case ValueType::kSetListpack:
-      return skip_string();
+      skip_string();
+      return true;
     case ValueType::kList:
     case ValueType::kSet:
     case ValueType::kListOfZiplists:
-      return skip_strings(length());
+      skip_strings(length());
+      return true;
     case ValueType::kHash: {
       const uint64_t fields = length();
       skip_strings(fields);
-      return skip_strings(fields);
+      skip_strings(fields);
+      return true;
     }
     case ValueType::kSortedSetOfText:
     case ValueType::kSortedSet:
-      return skip_scored(known);
+      skip_scored(known);
+      return true;
     case ValueType::kListOfListpacks:
-      return skip_listpacks();
+      skip_listpacks();
+      return true;
     case ValueType::kStream1:
     case ValueType::kStream2:
     case ValueType::kStream3:
     case ValueType::kStream4:
     case ValueType::kStream5:
-      return skip_stream(known);
+      skip_stream(known);
+      return true;
     case ValueType::kModule:
-      return skip_module();
+      skip_module();
+      return true;
     case ValueType::kHashWithTtls:
     case ValueType::kHashListpackWithTtls:
-      return skip_hash_with_ttls(known);
+      skip_hash_with_ttls(known);
+      return true;
     case ValueType::kValkeyHashWithTtls:
-      return skip_valkey_hash();
+      skip_valkey_hash();
+      return true;
     case ValueType::kArray:
-      return skip_array();
+      skip_array();
+      return true;
     case ValueType::kModuleUnmarked:
       break;
   }
-  fail(describe_unsupported_type(type, version_) + " is unsupported and cannot be skipped");
+  return false;
 }
 
 void FileReader::skip_valkey_hash() {

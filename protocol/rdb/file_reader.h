@@ -38,7 +38,6 @@ class FileReader {
   /// Returns the parse error, including its byte offset.
   const std::string& defect() const { return defect_; }
   uint64_t position() const { return buffer_begins_at_ + at_; }
-  uint64_t functions() const { return functions_; }
   /// Makes next() pass the source code of each function library to `visit`.
   void on_library(std::function<void(std::string)> visit) { on_library_ = std::move(visit); }
   /// Returns the database that is selected in the replication stream that follows this snapshot.
@@ -68,7 +67,8 @@ class FileReader {
   void check_end();
 
   void skip_key_metadata();
-  void skip_value(uint8_t type);
+  /// Returns false if the type is unknown.
+  bool skip_value(uint8_t type);
   void skip_scored(ValueType type);
   void skip_listpacks();
   void skip_stream(ValueType type);
@@ -103,7 +103,6 @@ class FileReader {
 
   uint16_t version_ = 0;
   uint64_t database_ = 0;
-  uint64_t functions_ = 0;
   uint64_t stream_database_ = 0;
   std::function<void(std::string)> on_library_;
   std::string defect_;

@@ -18,7 +18,8 @@ from harness.process import free_port
 from harness.wait import wait_until
 
 FAILED, USAGE, UNREACHABLE, DENIED, WARNING, CRITICAL = range(1, 7)
-SUBCOMMANDS = "status ring explain top can-stop join leave repair backup verify restore import export copy".split()
+SUBCOMMANDS = ("status ring explain top can-stop drain join leave remove replace keyspace "
+               "repair backup verify restore import export copy").split()
 HOSTILE = b"\x1b]0;title\x07\r\n\xc2\x9b\xe2\x80\xae\xff" * 20
 
 
@@ -102,7 +103,8 @@ class CtlTest(unittest.TestCase):
         self.assertIn(self.json(first, "status", code=WARNING)["problems"][0]["remedy"], status)
         self.assertRegex(self.text(first, "can-stop", "node-2", code=WARNING), "^No, .*node-3")
         self.assertFalse(self.json(first, "can-stop", f"127.0.0.1:{second.port}", code=WARNING)["can_stop"])
-        self.assertIn("RING REMOVE node-3", self.ctl(first, "leave", "node-3", "--yes", code=FAILED).stderr)
+        self.assertIn("kindred-ctl remove node-3", self.ctl(first, "leave", "node-3", "--yes", code=FAILED).stderr)
+        self.ctl(first, "drain", "node-3", code=UNREACHABLE)
         self.assertEqual(self.json(first, "repair", code=WARNING)["incomplete"], list(range(16)))
         second.kill()
         self.await_output(first, "^CRITICAL", "status")
@@ -158,6 +160,66 @@ class CtlTest(unittest.TestCase):
         self.assertEqual(first.wait_for_exit(), 0)
         self.assertEqual(len(connect(new).keys()), 400)
 
+    def test_draining_replacing_and_removing(self):
+        first, second, third = self.start(3, {"request-timeout-ms": 3000})
+        fill(first, 40)
+        self.assertEqual(self.json(first, "drain", "node-2"), {"node": "node-2", "drained": True})
+        self.assertEqual([connect(node).info()["ready"] for node in (first, second)], [1, 0])
+        self.assertIn("node-2", self.json(first, "drain", "node-3", code=WARNING)["error"])
+        self.assertIn("is drained", self.text(first, "drain", "node-3", "--force"))
+        for node in (second, third):
+            self.assertIn("back in service", self.text(first, "drain", node.name, "--undo"))
+        self.await_output(first, "^OK: ", "status")
+        self.assertIn("leave node-3", self.ctl(first, "remove", "node-3", "--force", "--yes", code=FAILED).stderr)
+
+        third.kill()
+        new = self.cluster.add_node({"auto-join": "no"})
+        new.start()
+        self.await_output(first, "(?s)node-3 +default +down.*Waiting to join: node-4", "ring")
+        self.assertRegex(self.text(first, "replace", "node-3", "node-4", stdin="y\n"),
+                         "Plan: replace node-3 .* by node-4 .* is complete")
+        self.assertEqual(connect(new).dbsize(), 40)
+        second.kill()
+        self.await_output(first, "node-2 +default +down", "ring")
+        self.assertTrue(self.json(first, "remove", "node-2", "--yes")["finished"])
+        new.kill()
+        self.await_output(first, "node-4 +default +down", "ring")
+        self.assertIn("NOMAJORITY", self.json(first, "remove", "node-4", "--yes", code=FAILED)["error"])
+        self.assertFalse(self.json(first, "remove", "node-4", "--force", "--dry-run")["committed"])
+        self.assertIn("are lost", self.text(first, "remove", "node-4", "--force", stdin="n\n", code=FAILED))
+        self.assertTrue(self.json(first, "remove", "node-4", "--force", "--yes")["finished"])
+        self.assertEqual(len(connect(first).keys()), 40)
+
+    def test_removing_a_lost_data_centre(self):
+        east, west = self.create(2, {"replicas": 2})
+        east.set_option("datacenter", "east")
+        west.set_option("datacenter", "west")
+        self.cluster.start()
+        west.kill()
+        self.await_output(east, "node-2 .*down", "status")
+        self.assertIn("remove node-2 by force", self.text(east, "remove", "--datacenter", "west", "--force", "--yes"))
+        self.assertEqual(connect(east).incr("counter"), 1)
+
+    def test_keyspaces(self):
+        node, = self.start(1)
+        self.assertRegex(self.text(node, "-n", 2, "keyspace", "set", "a:*", "TTL", 9000, "EVICT", "off"),
+                         r"^a:\* .*ttl 9000 evict off$")
+        self.assertEqual(self.json(node, "keyspace", "list", "-n", 2)["keyspaces"][0]["ttl"], 9000)
+        self.assertIn("no keyspaces", self.text(node, "keyspace"))
+        self.ctl(node, "keyspace", "set", "a:*", "COLOUR", "red", code=FAILED)
+        self.ctl(node, "keyspace", "delete", "a:*", code=FAILED)
+        self.assertEqual(self.json(node, "-n", 2, "keyspace", "delete", "a:*"), {"keyspaces": []})
+
+    def test_evictions_at_another_node_fail_a_copy(self):
+        first, second = self.start(2, {"replicas": 1})
+        client = connect(first)
+        key = next(key for key in range(100) if self.json(first, "explain", key)["nodes"] == [second.name])
+        client.set(key, os.urandom(600_000))
+        client.config_set("maxmemory", "1mb", "maxmemory-policy", "allkeys-lru")
+        url = f"redis://127.0.0.1:{first.port}"
+        failure, = self.json(None, "copy", f"{url}/0", f"{url}/1", code=FAILED)["failures"]
+        self.assertIn("node node-2 has reached its maxmemory", failure["reason"])
+
     def test_repair_reaches_the_partitions_of_other_nodes(self):
         nodes = self.start(4, {"anti-entropy-interval-ms": 0, "hint-store-max": 0, "sloppy-quorum": "no"})
         nodes[3].stop()
@@ -191,7 +253,7 @@ class CtlTest(unittest.TestCase):
         backup = pathlib.Path(self.json(node, "backup", "nightly")["parts"][0]["directory"])
         self.json(node, "backup", "nightly", code=FAILED)
         self.assertTrue(self.json(None, "verify", backup.parent)["backups"][0]["ok"])
-        export = node.folder / "keys.resp"
+        export = node.folder / "dump.rdb"
         self.assertEqual(self.json(node, "export", export)["keys"], 30)
         connect(node).execute_command("ACL", "SETUSER", "default", "-dump")
         self.assertEqual(self.json(node, "export", export, code=FAILED)["failed"], 30)  # The good file stays.
@@ -248,7 +310,9 @@ class CtlTest(unittest.TestCase):
             self.assertIn(f"kindred-ctl {subcommand}", self.text(None, subcommand, "--help"))
         for wrong in ([], ["stauts"], ["explain"], ["leave"], ["leave", "", "--yes"], ["join"], ["export"],
                       ["status", "-p", 70000], ["status", "-u", "http://a"], ["top", "--by", "colour"],
-                      ["import", "-n", 3], ["copy", "a:1", "redis://b/0"]):
+                      ["import", "-n", 3], ["copy", "a:1", "redis://b/0"], ["drain"], ["remove", "--yes"],
+                      ["remove", "a", "--force"], ["replace", "a", "--yes"], ["keyspace", "set"],
+                      ["export", "file", "--to-database", 1]):
             self.assertIn("error", self.json(None, *wrong, code=USAGE))
 
 

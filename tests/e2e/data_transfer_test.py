@@ -18,6 +18,7 @@ from harness.wait import wait_for_time, wait_until
 ENCODINGS = ("hash-max-listpack-entries", "zset-max-listpack-entries", "set-max-intset-entries")
 MANY = (1 << 20) + 1
 BULK_BYTES_MAX = 32 << 20
+LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 
 
 def client_of(port):
@@ -186,6 +187,7 @@ class DataTransferTest(unittest.TestCase):
             self.assertGreater(self.node.pttl("one"), 900_000)
 
     def test_a_running_server_is_copied_and_back(self):
+        self.redis.function_load(LIBRARY)
         self.fill_in_all_encodings(700)
         second = start_redis(self, self.folder / "second")
         second_port = second.connection_pool.connection_kwargs["port"]
@@ -195,13 +197,58 @@ class DataTransferTest(unittest.TestCase):
             self.assertEqual(code, 0, printed)
             self.assertIn("done: 1400 keys", printed)
         self.assert_same_as(second)
-        _, stream, _ = self.transfer("export", places[1])
-        for load in (lambda: self.transfer("import", places[2], stdin=stream),
-                     lambda: subprocess.run(["redis-cli", "-p", str(second_port), "--pipe"], input=stream,
-                                            check=True, capture_output=True)):
-            second.flushall()
-            load()
-            self.assert_same_as(second)
+        file = self.folder / "export.rdb"
+        self.assertEqual(self.transfer("export", places[1], file)[0], 0)
+        self.assertEqual(self.transfer("export", places[1])[:2], (0, file.read_bytes()))
+        self.assertIn(b"Checksum OK", subprocess.run(["redis-check-rdb", file], check=True, capture_output=True).stdout)
+        loaded = start_redis(self, self.folder / "loaded", "--dir", file.parent, "--dbfilename", file.name)
+        self.assert_same_as(loaded)
+        self.assertEqual([server.fcall("f", 0) for server in (self.node, second, loaded)], [1, 1, 1])
+        for key in self.redis.scan_iter(_type="stream"):
+            self.assertEqual(loaded.xinfo_groups(key), self.redis.xinfo_groups(key))
+
+    def test_an_export_has_the_lowest_possible_version(self):
+        self.node.set("string", 1)
+        self.node.xadd("stream", {"a": 1})
+        self.node.function_load(LIBRARY)
+        for pattern, head in (("none", b"REDIS0008"), ("string", b"REDIS0008"), ("stream", b"REDIS0010")):
+            code, file, printed = self.transfer("export", "-p", self.port, "--match", pattern)
+            self.assertEqual((code, file[:9]), (0, head))
+            self.assertIn("skipped: 1 function libraries", printed)
+            self.assertEqual(self.transfer("import", "-p", self.redis_port, stdin=file)[0], 0)
+        self.assertEqual((self.redis.dbsize(), self.redis.function_list()), (2, []))
+
+    def test_dropped_siblings_and_libraries_are_failures(self):
+        ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
+        for value in ("apples", "pears"):
+            self.node.set("plain", value)
+            self.node.execute_command("DPUT", "cart", "", value)
+            self.node.execute_command("DPUT", "hash", "", value, "FIELD", "fruit")
+        for arguments in (("copy", ours, theirs), ("export", ours)):
+            code, _, printed = self.transfer(*arguments)
+            self.assertEqual((code, sorted(re.findall(r"failed: (\w+): its siblings", printed))), (1, ["cart", "hash"]))
+            self.assertEqual(self.transfer(*arguments, "--drop-siblings")[0], 0)
+        self.assertEqual(self.redis.get("cart"), b"pears")
+        self.node.function_load(LIBRARY)
+        self.redis.execute_command("ACL", "SETUSER", "default", "-function")
+        for servers, why in (((ours, theirs), "name=lib: the target refused"), ((theirs, ours), "could not be read")):
+            code, _, printed = self.transfer("copy", *servers, "--drop-siblings")
+            self.assertEqual(code, 1)
+            self.assertIn(why, printed)
+
+    def test_evictions_fail_an_import(self):
+        for number in range(60):
+            self.redis.set(number, random.randbytes(100_000))
+        file = self.saved_file()
+        for target, port in ((self.node, self.port), (self.redis, self.redis_port)):
+            target.flushall()
+            target.config_set("maxmemory", "4mb", "maxmemory-policy", "allkeys-lru")
+            code, _, printed = self.transfer("import", "-p", port, file)
+            self.assertEqual(code, 1)
+            self.assertRegex(printed, r"failed: .* has evicted \d+ keys so far; raise maxmemory")
+            wait_until(lambda: target.info()["used_memory"] <= 4 << 20, 30, "the evictions to end")
+            target.config_set("maxmemory", "100mb")
+            self.assertEqual((self.transfer("import", "-p", port, file)[0], target.dbsize()), (0, 60))
 
     def test_databases_are_copied_exported_and_imported(self):
         numbers = (0, 1, 15)
@@ -219,7 +266,7 @@ class DataTransferTest(unittest.TestCase):
         ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
         self.redis.set("k", "v")
         code, _, printed = self.transfer("import", ours, "--to-database", 5, stdin=self.transfer("export", theirs)[1])
-        self.assertEqual((code, self.node.exists("k")), (2, 0), printed)
+        self.assertEqual((code, self.node.exists("k"), redis.Redis(port=self.port, db=5).get("k")), (0, 0, b"v"), printed)
         self.redis.execute_command("ACL", "SETUSER", "default", "-select")
         code, _, printed = self.transfer("copy", theirs, ours)
         self.assertEqual(code, 1)
@@ -230,7 +277,7 @@ class DataTransferTest(unittest.TestCase):
         place = f"127.0.0.1:{self.port}"
         code, _, printed = self.transfer("import", place, stdin=b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n")
         self.assertEqual(code, 1)
-        self.assertIn("ends in the middle of a command", printed)
+        self.assertIn("not an RDB file", printed)
         code, _, printed = self.transfer("copy", place, f"127.0.0.1:{free_port()}")
         self.assertEqual(code, 3)
         self.assertIn("can't connect", printed)
@@ -247,7 +294,7 @@ class DataTransferTest(unittest.TestCase):
 
     def test_a_file_is_imported(self):
         self.fill_in_all_encodings(700)
-        self.redis.function_load("#!lua name=lib\nredis.register_function('f', function() return 1 end)")
+        self.redis.function_load(LIBRARY)
         other = redis.Redis(port=self.redis_port, db=3)
         other.set("elsewhere", "3")
         self.redis.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 0)
@@ -258,7 +305,7 @@ class DataTransferTest(unittest.TestCase):
         self.assertEqual(code, 0, printed)
         self.assertIn("done: 1401 keys", printed)
         self.assertEqual(redis.Redis(port=self.port, db=3).keys(), [b"elsewhere"])
-        self.assertIn("skipped: 1 function libraries", printed)
+        self.assertEqual(self.node.fcall("f", 0), 1)
         self.assert_same_as(self.copied_back())
         code, _, printed = self.transfer("import", file, f"127.0.0.1:{self.port}", "--database", 3,
                                          "--to-database", 0, "--prefix", "db3:")

@@ -40,9 +40,12 @@ class RdbVersionsTest(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_import_has_the_effect_of_the_original_commands(self):
-        exported = self.cluster.nodes[0].folder / "keys.resp"
+        exported = self.cluster.nodes[0].folder / "dump.rdb"
+        for_valkey = exported.with_name("valkey.rdb")
         self.ctl("export", exported)
-        for file in (exported, FILES / "redis-7.4.rdb", FILES / "redis-8.8.rdb", FILES / "valkey-9.1.rdb"):
+        self.ctl("export", for_valkey, "--valkey")
+        self.assertEqual([file.read_bytes()[:9] for file in (exported, for_valkey)], [b"REDIS0012", b"VALKEY080"])
+        for file in (exported, for_valkey, FILES / "redis-7.4.rdb", FILES / "redis-8.8.rdb", FILES / "valkey-9.1.rdb"):
             with self.subTest(file.name):
                 self.node.flushall()
                 self.ctl("import", file)

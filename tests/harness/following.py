@@ -108,6 +108,16 @@ class Import(Process):
         return json.JSONDecoder().raw_decode(log, log.index("\n{\n") + 1)[0]
 
 
+class Export(Import):
+    """A running `kindred-ctl export --follow --json`."""
+
+    def __init__(self, folder, source_port, target_port, *options, timeout_s=60):
+        Process.__init__(self, "kindred-ctl", [ctl_program(), "--json", "-p", source_port, "export", "--follow",
+                                               f"127.0.0.1:{target_port}", *options], folder / f"export-{free_port()}")
+        self._timeout_s = timeout_s
+        self.start()
+
+
 def _commands(templates, number, chance):
     return templates.format(k=f"key:{number}", o=f"key:{number + len(TYPES)}", n=chance.randrange(10**9), m=chance.randrange(4)).split("|")
 

@@ -48,6 +48,8 @@ struct ChangeOptions {
   std::vector<std::string> nodes;  // Names or addresses.
   std::string datacenter;          // If set, the change applies to all nodes of this data centre.
   unsigned replicas = 0;           // The new N, or 0 to let the cluster decide.
+  std::string replacement;         // The waiting node that takes the place of `nodes`.
+  bool is_forced = false;
   bool is_confirmed = false;
   bool is_dry_run = false;
   bool skips_waiting = false;
@@ -59,25 +61,42 @@ struct ChangeOptions {
 /// waiting nodes.
 Ending run_join(NodeClient& node, Output& out, const ChangeOptions& options);
 Ending run_leave(NodeClient& node, Output& out, const ChangeOptions& options);
+/// These do the same for members that are lost. A forced removal needs no majority.
+Ending run_remove(NodeClient& node, Output& out, const ChangeOptions& options);
+Ending run_replace(NodeClient& node, Output& out, const ChangeOptions& options);
+
+/// Connects to a member and drains it, or with `undoes` returns it to service.
+Ending run_drain(NodeClient& node, Output& out, const std::string& name, bool is_forced,
+                 bool undoes);
+
+/// Performs `action`, which is "list", "set" or "delete", and prints the resulting keyspaces.
+Ending run_keyspace(NodeClient& node, Output& out, const std::string& action,
+                    const std::vector<std::string>& arguments);
 
 /// Compares and repairs all replicas of the given partitions, or of every partition if none is
 /// given. It connects to other members for the partitions that `node` does not hold.
 Ending run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partitions);
 
 /// Backs up the cluster. With an empty name, the cluster chooses one and applies its retention.
-Ending run_backup(NodeClient& node, Output& out, const std::string& name);
+Ending run_backup(NodeClient& node, Output& out, const std::string& name, bool may_be_partial);
 
 /// Checks the backup `path`, or every backup in the directory `path`, without a server.
 Ending run_verify(Output& out, const std::string& path);
 
-/// Imports an RDB file or an export. An empty path means stdin.
+/// Imports an RDB file. An empty path means stdin.
 Ending run_import(const client::Endpoint& target, Output& out, const std::string& path,
                   const transfer::ImportOptions& options);
 
-/// Exports keys as RESP commands. An empty path means stdout. A regular file is replaced only by a
+struct ExportOptions {
+  transfer::Selection keys;
+  bool is_for_valkey = false;
+  std::string work_directory;  // Where the file is assembled if the output is not a regular file.
+};
+
+/// Exports keys as an RDB file. An empty path means stdout. A regular file is replaced only by a
 /// complete export.
 Ending run_export(const client::Endpoint& source, Output& out, const std::string& path,
-                  const transfer::Selection& keys);
+                  const ExportOptions& options);
 
 Ending run_copy(const client::Endpoint& source, const client::Endpoint& target, Output& out,
                 const transfer::Selection& keys);
@@ -90,5 +109,7 @@ Ending run_restore(const client::Endpoint& target, Output& out,
 /// Runs `import --follow`. It takes requests from the terminal and from signals, and exits the
 /// process on SIGINT or SIGTERM.
 Ending run_follow(const transfer::FollowOptions& options, Output& out);
+/// Runs `export --follow`, which takes the same requests.
+Ending run_export_follow(const transfer::FollowOptions& options, Output& out);
 
 }  // namespace kindred::ctl

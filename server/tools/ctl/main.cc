@@ -161,10 +161,9 @@ class CommandLine {
     add_connection_options();
     add_tls_options();
     add_views();
-    add_change("join", "Add nodes, and wait until they have their data.", run_join)
-        ->description("Names or peer addresses (default: all waiting).");
-    add_change("leave", "Move the data off nodes, and remove them.", run_leave)
-        ->description("Names or addresses.");
+    add_drain();
+    add_changes();
+    add_keyspace();
     add_maintenance();
     add_restore();
     add_import_and_export();
@@ -269,6 +268,11 @@ class CommandLine {
            "Write to this database, not the original one.");
   }
 
+  void add_drop_siblings(CLI::App* command) {
+    command->add_flag("--drop-siblings", keys_.drops_siblings,
+                      "Accept that each key keeps only one version.");
+  }
+
   /// Returns the file to import or export, or an empty string for a standard stream.
   std::string file() const { return paths_.empty() || paths_.front() == "-" ? "" : paths_.front(); }
 
@@ -287,7 +291,8 @@ class CommandLine {
     option(&app_, "--password-file", "FILE", connection_.password_file,
            "Read the password from this file.");
     app_.add_flag("--askpass", connection_.asks_for_password, "Ask for the password.");
-    option(&app_, "-n", "N", connection_.database, "The database to explain, export or copy from.")
+    option(&app_, "-n", "N", connection_.database,
+           "The database for explain, keyspace, export, copy.")
         ->check(CLI::Range(0, 65535));
     option(&app_, "-t,--timeout", "SECONDS", timeout_s_,
            "Give up on a silent node (default: 5, or 60\nwhen transferring keys).")
@@ -346,13 +351,13 @@ class CommandLine {
         ->check(check_node_name);
   }
 
-  /// Adds join or leave, and returns its list of nodes.
-  CLI::Option* add_change(const char* name, const char* help, decltype(&run_join) change) {
+  /// Adds a subcommand that changes the membership.
+  CLI::App* add_change(const char* name, const char* help, decltype(&run_join) change) {
     CLI::App* command = add_remote(name, help, [this, change](NodeClient& node) {
       if (is_json_ && !change_.is_confirmed && !change_.is_dry_run) {
         return refuse("--json cannot ask for confirmation; add --yes or --dry-run");
       }
-      if (change == run_leave && change_.nodes.empty() && change_.datacenter.empty()) {
+      if (change != run_join && change_.nodes.empty() && change_.datacenter.empty()) {
         return refuse("NODE or --datacenter is required");
       }
       return change(node, out_, change_);
@@ -362,12 +367,69 @@ class CommandLine {
     command->add_flag("--no-wait", change_.skips_waiting, "Do not wait for the data to move.");
     option(command, "--stall-timeout", "SECONDS", change_.stall_timeout_s,
            "Stop waiting for a stalled move (default: 60).");
+    return command;
+  }
+
+  CLI::App* with_nodes(CLI::App* command, const char* help) {
     option(command, "--replicas", "N", change_.replicas, "Also change the number of replicas.");
     option(command, "--datacenter", "NAME", change_.datacenter,
            "A whole data centre. N changes to match.");
-    return command->add_option("NODE", change_.nodes)
+    command->add_option("NODE", change_.nodes, help)
         ->check(check_node_name)
         ->excludes("--datacenter");
+    return command;
+  }
+
+  void add_changes() {
+    with_nodes(add_change("join", "Add nodes, and wait until they have their data.", run_join),
+               "Names or peer addresses (default: all waiting).");
+    with_nodes(add_change("leave", "Move the data off nodes, and remove them.", run_leave),
+               "Names or addresses.");
+    with_nodes(add_change("remove", "Remove nodes that are lost for good.", run_remove),
+               "Names or addresses.")
+        ->add_flag("--force", change_.is_forced, "Go on without a majority. This can lose writes.")
+        ->excludes("--replicas")
+        ->option_text(" ");
+    CLI::App* replace =
+        add_change("replace", "Give a lost node's partitions to a new node.", run_replace);
+    replace
+        ->add_option_function<std::string>(
+            "OLD", [this](const std::string& name) { change_.nodes = {name}; },
+            "The lost member's name or address.")
+        ->required()
+        ->check(check_node_name);
+    replace->add_option("NEW", change_.replacement, "The waiting node's name or peer address.")
+        ->required()
+        ->check(check_node_name);
+  }
+
+  void add_drain() {
+    CLI::App* drain =
+        add_remote("drain", "Move work off a node, so that it can stop.", [this](NodeClient& node) {
+          return run_drain(node, out_, name_, change_.is_forced, undoes_drain_);
+        });
+    drain->add_option("NODE", name_, "A name or address.")->required()->check(check_node_name);
+    drain->add_flag("--force", change_.is_forced, "Go on even if partitions lose their quorum.");
+    drain->add_flag("--undo", undoes_drain_, "Return the node to service.")->excludes("--force");
+  }
+
+  void add_keyspace() {
+    CLI::App* keyspace = add_remote(
+        "keyspace", "List or change the settings of key patterns.", [this](NodeClient& node) {
+          if ((keyspace_action_ == "list") != keyspace_words_.empty() ||
+              (keyspace_action_ == "delete" && keyspace_words_.size() > 1)) {
+            return refuse("set and delete take one pattern, and list takes none");
+          }
+          node.select(connection_.database.value_or(0));
+          return run_keyspace(node, out_, keyspace_action_, keyspace_words_);
+        });
+    option(keyspace, "ACTION", "list|set|delete", keyspace_action_, "What to do (default: list).")
+        ->check(CLI::IsMember({"list", "set", "delete"}));
+    keyspace->add_option("WORDS", keyspace_words_, "A pattern, and for set its options.");
+    keyspace->footer(
+        "Example: kindred-ctl keyspace set 'session:*' R 1 TTL 1800000\nThe options are those of "
+        "KEYSPACE SET. Omitted ones return to their defaults.\n\n" +
+        keyspace->get_footer());
   }
 
   void add_maintenance() {
@@ -376,10 +438,11 @@ class CommandLine {
                    [this](NodeClient& node) { return run_repair(node, out_, partitions_); });
     repair->add_option("PARTITION", partitions_, "The partitions to repair (default: all).");
 
-    CLI::App* backup =
-        add_remote("backup", "Back up the cluster to its nodes' backup-dir.",
-                   [this](NodeClient& node) { return run_backup(node, out_, name_); });
+    CLI::App* backup = add_remote(
+        "backup", "Back up the cluster to its nodes' backup-dir.",
+        [this](NodeClient& node) { return run_backup(node, out_, name_, may_be_partial_); });
     backup->add_option("NAME", name_, "A name, which exempts it from backup-keep.");
+    backup->add_flag("--partial", may_be_partial_, "Do without the writes of unreachable nodes.");
 
     CLI::App* verify = add("verify", "Check that a backup is complete and undamaged.",
                            [this] { return run_verify(out_, name_); });
@@ -414,17 +477,16 @@ class CommandLine {
   }
 
   void add_import_and_export() {
-    CLI::App* importing =
-        add_transfer("import", "Load an RDB file or export, or follow a Redis.", 1, [this] {
-          if (connection_.database) {
-            return refuse(kAmbiguousDatabase);
-          }
-          if (!source_.server.empty()) {
-            return follow();
-          }
-          import_.keys = keys_;
-          return run_import(connection_.endpoint, out_, file(), import_);
-        });
+    CLI::App* importing = add_transfer("import", "Load an RDB file, or follow a Redis.", 1, [this] {
+      if (connection_.database) {
+        return refuse(kAmbiguousDatabase);
+      }
+      if (!source_.server.empty()) {
+        return follow();
+      }
+      import_.keys = keys_;
+      return run_import(connection_.endpoint, out_, file(), import_);
+    });
     importing->add_option("FILE", paths_, "The file to read (default: standard input).");
     option(importing, "--prefix", "TEXT", import_.prefix,
            "Prepend this to the key names of an RDB file.");
@@ -435,9 +497,51 @@ class CommandLine {
     add_follow_options(importing);
 
     CLI::App* exporting =
-        add_transfer("export", "Write keys for import or redis-cli --pipe.", 1,
-                     [this] { return run_export(connection_.endpoint, out_, file(), keys_); });
+        add_transfer("export", "Write an RDB file for Redis, Valkey or import.", 1, [this] {
+          if (!target_.server.empty()) {
+            return export_live();
+          }
+          return run_export(connection_.endpoint, out_, file(),
+                            {keys_, is_for_valkey_, default_work_directory()});
+        });
+    exporting->add_flag("--valkey", is_for_valkey_,
+                        "Write field TTLs for Valkey instead of Redis.");
+    add_drop_siblings(exporting);
     exporting->add_option("FILE", paths_, "The file to write (default: standard output).");
+    CLI::Option* target =
+        option(exporting, "--follow", "TARGET", target_.server,
+               "Keep this Redis or Valkey up to date instead:\nHOST:PORT or a URL.")
+            ->check(check_node_name);
+    add_target_login(exporting);
+    exporting
+        ->add_flag("--overwrite", follow_.overwrites,
+                   "Replace all keys and functions of the target.")
+        ->needs(target)
+        ->option_text(" ");
+    exporting
+        ->add_flag("--finish", follow_.finishes, "Compare and finish once the writes have stopped.")
+        ->needs(target)
+        ->option_text(" ");
+    exporting
+        ->add_flag("--no-compare", follow_.skips_comparison,
+                   "Do not compare both sides when finishing.")
+        ->needs("--follow", "--drop-siblings")
+        ->option_text(" ");
+  }
+
+  void add_target_login(CLI::App* command) {
+    option(command, "--to-user", "NAME", target_.endpoint.user,
+           "Log in to the target as this user.");
+    option(command, "--to-password-file", "FILE", target_.password_file,
+           "Its password (default: $KINDRED_TO_AUTH).");
+  }
+
+  Ending export_live() {
+    KINDRED_TRY(resolve_other(target_, "KINDRED_TO_AUTH"));
+    follow_.source = connection_.endpoint;
+    follow_.target = target_.endpoint;
+    follow_.drops_siblings = keys_.drops_siblings;
+    return run_export_follow(follow_, out_);
   }
 
   void add_follow_options(CLI::App* command) {
@@ -474,16 +578,22 @@ class CommandLine {
         command->get_footer());
   }
 
-  Ending follow() {
-    source_.endpoint.timeout = connection_.endpoint.timeout;
-    source_.endpoint.tls = connection_.endpoint.tls;
-    source_.endpoint.tls.is_enabled = false;
-    if (const Result<> resolved = source_.resolve("KINDRED_FROM_AUTH"); !resolved) {
+  /// Completes the options of the server that --follow names.
+  Ending resolve_other(ConnectionOptions& other, const char* password_variable) {
+    other.endpoint.timeout = connection_.endpoint.timeout;
+    other.endpoint.tls = connection_.endpoint.tls;
+    other.endpoint.tls.is_enabled = false;
+    if (const Result<> resolved = other.resolve(password_variable); !resolved) {
       return refuse(resolved.error());
     }
-    if (!paths_.empty() || source_.database.value_or(0) != 0) {
-      return refuse("--follow imports all databases of a server; name no file or database");
+    if (!paths_.empty() || keys_.is_partial() || other.database.value_or(0) != 0) {
+      return refuse("--follow transfers all keys; name no file, pattern or database");
     }
+    return ExitCode::kSuccess;
+  }
+
+  Ending follow() {
+    KINDRED_TRY(resolve_other(source_, "KINDRED_FROM_AUTH"));
     follow_.source = source_.endpoint;
     follow_.target = connection_.endpoint;
     return run_follow(follow_, out_);
@@ -506,9 +616,8 @@ class CommandLine {
     copy->add_option("FROM", connection_.server, "The source, as HOST:PORT or a URL.")->required();
     copy->add_option("TO", target_.server, "The target, as HOST:PORT or a URL.")->required();
     add_selection(copy);
-    option(copy, "--to-user", "NAME", target_.endpoint.user, "Log in to the target as this user.");
-    option(copy, "--to-password-file", "FILE", target_.password_file,
-           "Its password (default: $KINDRED_TO_AUTH).");
+    add_drop_siblings(copy);
+    add_target_login(copy);
     copy->footer(
         "The login options of `kindred-ctl --help` apply to the source, and the TLS\noptions to "
         "both servers. To use TLS with only one, give it a rediss:// URL.");
@@ -524,14 +633,19 @@ class CommandLine {
   // The parser stores the arguments in these fields.
   bool is_json_ = false;
   bool lists_partitions_ = false;
+  bool undoes_drain_ = false;
+  bool is_for_valkey_ = false;
   double timeout_s_ = 0;
   ConnectionOptions connection_;
   ConnectionOptions source_;
   ConnectionOptions target_;
   std::string name_;  // The key, node or backup that the subcommand concerns.
+  bool may_be_partial_ = false;
   std::optional<std::string> field_;
   std::string existing_;
   std::string plugin_;
+  std::string keyspace_action_ = "list";
+  std::vector<std::string> keyspace_words_;
   std::vector<std::string> paths_;
   std::vector<uint64_t> partitions_;
   TopOptions top_;

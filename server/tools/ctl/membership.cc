@@ -167,21 +167,26 @@ std::string waiting_text(const Json& report) {
   return nodes.empty() ? "" : report::nodes_sentence(nodes, "is", "are", "waiting to join");
 }
 
-bool ask_for_confirmation() {
+Result<void, Failure> ask_for_confirmation() {
   std::fputs("\nCommit this plan? [y/N] ", stderr);
   std::string answer;
   if (!std::getline(std::cin, answer) || ::isatty(STDIN_FILENO) == 0) {
     std::fputs("\n", stderr);
   }
   answer = resp::lower_case(answer);
-  return answer == "y" || answer == "yes";
+  if (answer != "y" && answer != "yes") {
+    return make_error(Failure{ExitCode::kFailed,
+                              "the plan was not confirmed, so nothing was changed",
+                              "Add --yes to commit it without a question."});
+  }
+  return {};
 }
 
-/// Takes one join or leave from its plan to its end. All operators share one list of staged
+/// Takes one change from its plan to its end. All operators share one list of staged
 /// changes, so the class checks that the list is its own before it commits or clears it.
 class MembershipChange {
  public:
-  /// `verb` is "join" or "leave". `targets` are the nodes for which it is not committed yet.
+  /// `verb` is a subcommand of RING. `targets` are the nodes for which it is not committed yet.
   MembershipChange(NodeClient& node, Output& out, const ChangeOptions& options, std::string verb,
                    std::vector<std::string> targets)
       : node_(node),
@@ -197,7 +202,7 @@ class MembershipChange {
     epoch_ = number_at(report, "epoch");
     is_committed_ = targets_.empty() && options_.replicas == 0;
     Step done = carry_out(report);
-    if (!done && verb_ == "join" && done.error().advice.empty()) {
+    if (!done && (verb_ == "join" || verb_ == "replace") && done.error().advice.empty()) {
       done.error().advice = waiting_text(report);
     }
     const Json result = {{"plan", plan_}, {"committed", is_committed_}, {"finished", is_finished_}};
@@ -242,6 +247,8 @@ class MembershipChange {
   Step send_changes() {
     if (!options_.datacenter.empty() && !targets_.empty()) {
       KINDRED_TRY(node_.call_slow({"RING", verb_, "DATACENTER", options_.datacenter}));
+    } else if (!options_.replacement.empty()) {
+      KINDRED_TRY(node_.call_slow({"RING", verb_, targets_.front(), options_.replacement}));
     } else {
       for (const std::string& target : targets_) {
         KINDRED_TRY(node_.call_slow({"RING", verb_, target}));
@@ -278,11 +285,7 @@ class MembershipChange {
   Step confirm() {
     const Json reviewed = plan_;
     KINDRED_TRY(unstage());
-    if (!ask_for_confirmation()) {
-      return make_error(Failure{ExitCode::kFailed,
-                                "the plan was not confirmed, so nothing was changed",
-                                "Add --yes to commit it without a question."});
-    }
+    KINDRED_TRY(ask_for_confirmation());
     KINDRED_TRY(stage());
     for (const char* field : {"changes", "partitions_that_move", "crowded"}) {
       if (plan_.at(field) != reviewed.at(field)) {
@@ -303,13 +306,45 @@ class MembershipChange {
     const Answer epoch = node_.call_slow({"RING", "COMMIT"});
     KINDRED_TRY(epoch);
     epoch_ = epoch->get<uint64_t>();
+    note_commit();
+    return {};
+  }
+
+  void note_commit() {
     is_committed_ = true;
     out_.paragraph("The change is committed, and continues even if this program ends.");
+  }
+
+  // Staging needs a majority, so the cluster cannot plan a forced removal.
+  Step force() {
+    constexpr char kWarning[] =
+        "Writes that only these nodes hold are lost. If they still run, they continue as a second "
+        "cluster, whose data is discarded";
+    plan_ = {{"changes", Json::array()}, {"warning", kWarning}};
+    NodeClient::Words words = {"RING", verb_};
+    for (const std::string& target : targets_) {
+      plan_["changes"].push_back(fmt::format("{} {} by force", verb_, target));
+      words.push_back(target);
+    }
+    if (!options_.datacenter.empty()) {
+      words = {"RING", verb_, "DATACENTER", options_.datacenter};
+    }
+    words.emplace_back("FORCE");
+    out_.paragraph(list_at(plan_, "changes"), "Plan: ");
+    out_.verdict("warning", text_at(plan_, "warning") + ".");
+    if (!options_.is_dry_run) {
+      KINDRED_TRY(options_.is_confirmed ? Step() : ask_for_confirmation());
+      KINDRED_TRY(node_.call_slow(words));
+      ++epoch_;
+      note_commit();
+    }
     return {};
   }
 
   Step carry_out(const Json& report) {
-    KINDRED_TRY(is_committed_ ? Step() : plan_and_commit());
+    if (!is_committed_) {
+      KINDRED_TRY(options_.is_forced ? force() : plan_and_commit());
+    }
     if (!options_.is_dry_run && !options_.skips_waiting) {
       KINDRED_TRY(ChangeWatcher(node_, report)
                       .wait(epoch_, std::chrono::seconds(options_.stall_timeout_s)));
@@ -330,6 +365,52 @@ class MembershipChange {
   bool is_committed_ = false;
   bool is_finished_ = false;
 };
+
+/// Returns the nodes that the options name, directly or by their data centre.
+Result<std::vector<std::string>, Failure> named_members(const Json& report,
+                                                        const ChangeOptions& options) {
+  std::vector<std::string> names = options.nodes;
+  for (const Json& member : report.at("nodes")) {
+    if (!options.datacenter.empty() && text_at(member, "datacenter") == options.datacenter) {
+      names.push_back(text_at(member, "name"));
+    }
+  }
+  if (names.empty()) {
+    return make_error(Failure{ExitCode::kFailed,
+                              "no member is in data centre " + options.datacenter,
+                              "`kindred-ctl ring` lists the members."});
+  }
+  return names;
+}
+
+Failure unknown_member(const std::string& name) {
+  return {ExitCode::kFailed, "no member has the name or address " + name,
+          "`kindred-ctl ring` lists the members."};
+}
+
+Ending change_lost_members(NodeClient& node, Output& out, ChangeOptions options, const char* verb) {
+  const auto report = node.member_report();
+  KINDRED_TRY(report);
+  auto names = named_members(*report, options);
+  KINDRED_TRY(names);
+  for (std::string& name : *names) {
+    const Json* member = find_member(*report, name);
+    if (member == nullptr) {
+      return out.fail(unknown_member(name));
+    }
+    name = text_at(*member, "name");
+    if (text_at(*member, "state") == "up") {
+      return out.fail({ExitCode::kFailed, name + " is up, so it can hand over its data",
+                       fmt::format("Run `kindred-ctl leave {}`.", name)});
+    }
+  }
+  for (const Json& waiting : report->at("waiting")) {
+    if (text_at(waiting, "name") == options.replacement) {
+      options.replacement = text_at(waiting, "peer_address");
+    }
+  }
+  return MembershipChange(node, out, options, verb, *names).run(*report);
+}
 
 }  // namespace
 
@@ -366,25 +447,17 @@ Ending run_join(NodeClient& node, Output& out, const ChangeOptions& options) {
 Ending run_leave(NodeClient& node, Output& out, const ChangeOptions& options) {
   const auto report = node.member_report();
   KINDRED_TRY(report);
-  std::vector<std::string> names = options.nodes;
-  for (const Json& member : report->at("nodes")) {
-    if (!options.datacenter.empty() && text_at(member, "datacenter") == options.datacenter) {
-      names.push_back(text_at(member, "name"));
-    }
-  }
-  if (names.empty()) {
-    return out.fail({ExitCode::kFailed, "no member is in data centre " + options.datacenter,
-                     "`kindred-ctl ring` lists the members."});
-  }
+  const auto names = named_members(*report, options);
+  KINDRED_TRY(names);
   std::vector<std::string> targets;
-  for (const std::string& name : names) {
+  for (const std::string& name : *names) {
     const Json* member = find_member(*report, name);
     if (member == nullptr) {
       targets.push_back(name);  // The server's error lists the members.
     } else if (text_at(*member, "state") == "down") {
       return out.fail(
           {ExitCode::kFailed, name + " is down, so it cannot hand over its data",
-           fmt::format("Start it first. If it is lost for good, run `RING REMOVE {} NOW`.",
+           fmt::format("Start it first. If it is lost for good, run `kindred-ctl remove {}`.",
                        text_at(*member, "name"))});
     } else if (text_at(*member, "state") == "leaving") {
       out.paragraph(fmt::format("Node {} is leaving already.", text_at(*member, "name")));
@@ -393,6 +466,86 @@ Ending run_leave(NodeClient& node, Output& out, const ChangeOptions& options) {
     }
   }
   return MembershipChange(node, out, options, "leave", targets).run(*report);
+}
+
+Ending run_remove(NodeClient& node, Output& out, const ChangeOptions& options) {
+  return change_lost_members(node, out, options, "remove");
+}
+
+Ending run_replace(NodeClient& node, Output& out, const ChangeOptions& options) {
+  return change_lost_members(node, out, options, "replace");
+}
+
+Ending run_drain(NodeClient& node, Output& out, const std::string& name, bool is_forced,
+                 bool undoes) {
+  const auto report = node.member_report();
+  KINDRED_TRY(report);
+  const Json* member = find_member(*report, name);
+  if (member == nullptr) {
+    return out.fail(unknown_member(name));
+  }
+  // Seen from this machine, the member's address may lead to a proxy or to another cluster.
+  NodeClient target(node.endpoint_of(*report, *member));
+  auto own = target.member_report();
+  if (own && (own->at("node") != member->at("name") ||
+              own->at("cluster_id") != report->at("cluster_id"))) {
+    own = make_error(
+        Failure{ExitCode::kUnreachable, "another node answers at the address of " + name});
+  }
+  if (!own) {
+    return out.fail({own.error().code, own.error().message,
+                     "If the node is running, name its client port with -h and -p."});
+  }
+  NodeClient::Words words = {"RING", undoes ? "UNDRAIN" : "DRAIN"};
+  if (is_forced) {
+    words.emplace_back("FORCE");
+  }
+  const Answer done = [&] {
+    terminal::ProgressBar bar;
+    return target.call_slow(words, [&] { bar.show(0, 0, "handing over"); });
+  }();
+  if (constexpr std::string_view kUnsafe = "UNSAFE ";
+      !done && done.error().message.starts_with(kUnsafe)) {
+    return out.fail({ExitCode::kWarning, done.error().message.substr(kUnsafe.size()),
+                     "Add --force to accept the outage."});
+  }
+  KINDRED_TRY(done);
+  out.paragraph(fmt::format(
+      "Node {} {}.", text_at(*member, "name"),
+      undoes ? "is back in service"
+             : "is drained, and can be stopped. A restart or --undo returns it to service"));
+  return out.finish({{"node", member->at("name")}, {"drained", !undoes}});
+}
+
+Ending run_keyspace(NodeClient& node, Output& out, const std::string& action,
+                    const std::vector<std::string>& arguments) {
+  if (action != "list") {
+    NodeClient::Words words = {"KEYSPACE", action == "set" ? "SET" : "DEL"};
+    words.insert(words.end(), arguments.begin(), arguments.end());
+    const Answer changed = node.call_slow(words);
+    KINDRED_TRY(changed);
+    if (action == "delete" && changed->get<uint64_t>() == 0) {
+      return out.fail({ExitCode::kFailed, "no keyspace has the pattern " + arguments.front(),
+                       "`kindred-ctl keyspace list` shows those of the database that -n selects."});
+    }
+  }
+  const Answer keyspaces = node.call({"KEYSPACE", "LIST"});
+  KINDRED_TRY(keyspaces);
+  for (const Json& keyspace : *keyspaces) {
+    std::string line = text_at(keyspace, "pattern");
+    for (const auto& [option, value] : keyspace.items()) {
+      // The number 0 stands for the default, except that it is a valid setting of TOGETHER.
+      if (option != "pattern" && (value != 0 || option == "together")) {
+        line += fmt::format(" {} {}", option,
+                            value.is_string() ? value.get<std::string>() : value.dump());
+      }
+    }
+    out.paragraph(line);
+  }
+  if (keyspaces->empty()) {
+    out.paragraph("This database has no keyspaces.");
+  }
+  return out.finish({{"keyspaces", *keyspaces}});
 }
 
 }  // namespace kindred::ctl

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <csignal>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 
@@ -19,9 +20,11 @@
 #include "plugins/large/large_values.h"
 #include "plugins/lmdb/lmdb_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
+#include "replication/base/text.h"
 #include "server/tools/ctl/commands.h"
 #include "server/tools/ctl/node_client.h"
 #include "server/tools/terminal/terminal.h"
+#include "server/tools/transfer/follow/live_export.h"
 
 namespace kindred::ctl {
 
@@ -50,6 +53,90 @@ ExitCode finish_transfer(Output& out, const transfer::Progress& progress, const 
     result["failures"].push_back({{"key", key}, {"reason", reason}});
   }
   return outcome ? out.finish(result) : out.fail({ExitCode::kFailed, outcome.error()}, result);
+}
+
+/// Finds out whether the target of a transfer evicts keys, which no reply to a write shows.
+class EvictionWatch {
+ public:
+  EvictionWatch(client::Endpoint endpoint, RetryingClient& target)
+      : endpoint_(std::move(endpoint)), target_(target), before_(infos()) {}
+
+  Result<> operator()() {
+    for (const auto& [name, info] : infos()) {
+      const uint64_t now = number(info, "evicted_keys");
+      const uint64_t earlier = number(before_[name], "evicted_keys");
+      const uint64_t evicted = now >= earlier ? now - earlier : now;  // A restart resets the count.
+      // Kindred evicts in the background, so it may not have begun yet.
+      if (evicted != 0 ||
+          (may_evict(info) && number(info, "used_memory") > number(info, "maxmemory"))) {
+        return make_error(
+            fmt::format("{} has reached its maxmemory of {}, and has evicted {} keys so far; raise "
+                        "maxmemory and run the command again",
+                        name, terminal::format_bytes(number(info, "maxmemory")), evicted));
+      }
+      if (transfer::info_field(info, "evicted_keys").empty()) {
+        target_.status().notice(fmt::format(
+            "warning: could not check whether {} has evicted keys: {:.200}", name, info));
+      }
+    }
+    return {};
+  }
+
+ private:
+  static uint64_t number(const std::string& info, const char* field) {
+    return parse_number(transfer::info_field(info, field)).value_or(0);
+  }
+
+  static bool may_evict(const std::string& info) {
+    return number(info, "maxmemory") != 0 &&
+           transfer::info_field(info, "maxmemory_policy") != "noeviction";
+  }
+
+  /// Returns INFO, or an error, by server. Each Kindred node counts only its own evictions.
+  std::map<std::string, std::string> infos() {
+    const std::string own = target_.ask({"INFO"}).text;
+    std::map<std::string, std::string> found = {{"the target", own}};
+    if (!may_evict(own) || transfer::info_field(own, "kindred_version").empty()) {
+      return found;
+    }
+    NodeClient node(endpoint_);
+    const Answer report = node.member_report();
+    if (!report) {
+      found["another node"] = report.error().message;
+      return found;
+    }
+    for (const Json& member : report->at("nodes")) {
+      if (text_at(member, "state") != "down") {
+        const Answer info = NodeClient(node.endpoint_of(*report, member)).call({"INFO"});
+        found["node " + text_at(member, "name")] =
+            info ? info->get<std::string>() : info.error().message;
+      }
+    }
+    return found;
+  }
+
+  client::Endpoint endpoint_;
+  RetryingClient& target_;
+  std::map<std::string, std::string> before_;
+};
+
+/// Returns a new file without a name, or null.
+File open_scratch_file(const std::string& directory) {
+  std::string path = directory + "/kindred-export-XXXXXX";
+  const int descriptor = ::mkstemp(path.data());
+  return File(descriptor >= 0 && ::unlink(path.c_str()) == 0 ? ::fdopen(descriptor, "w+b")
+                                                             : nullptr);
+}
+
+bool copy_contents(std::FILE* from, std::FILE* to) {
+  std::rewind(from);
+  std::vector<char> buffer(1 << 16);
+  while (const size_t size = std::fread(buffer.data(), 1, buffer.size(), from)) {
+    if (std::fwrite(buffer.data(), 1, size, to) != size) {
+      return false;
+    }
+  }
+  return std::ferror(from) == 0 && std::fflush(to) == 0;
 }
 
 plugins::Status register_engines(const std::string& plugin, plugins::Registry* engines,
@@ -95,13 +182,14 @@ std::string typed_line() {
   return {line.data(), static_cast<size_t>(std::max<ssize_t>(size, 0))};
 }
 
-std::string follow_progress_text(const transfer::FollowProgress& progress) {
+std::string follow_progress_text(const transfer::FollowProgress& progress, bool is_export) {
   const std::string_view phase = progress.phase;
+  const double lag_s = static_cast<double>(progress.lag_ms) / 1000;
   const std::string lag =
-      progress.is_connected
-          ? fmt::format("lag {} ({:.1f} s)", terminal::format_bytes(progress.lag_bytes),
-                        static_cast<double>(progress.lag_ms) / 1000)
-          : "source disconnected";
+      !progress.is_connected ? "source disconnected"
+      : is_export
+          ? fmt::format("lag {:.1f} s", lag_s)
+          : fmt::format("lag {} ({:.1f} s)", terminal::format_bytes(progress.lag_bytes), lag_s);
   if (phase == "connecting") {
     return "waiting for the source";
   }
@@ -112,7 +200,8 @@ std::string follow_progress_text(const transfer::FollowProgress& progress) {
     return "preparing the target";
   }
   if (phase == "following") {
-    return fmt::format("following: {}, offset {}", lag, progress.offset);
+    return is_export ? "following: " + lag
+                     : fmt::format("following: {}, offset {}", lag, progress.offset);
   }
   if (phase == "draining") {
     return "waiting for writes to stop: " + lag;
@@ -126,7 +215,7 @@ std::string follow_progress_text(const transfer::FollowProgress& progress) {
 /// Reports on stderr, as text or as one JSON object per line.
 class FollowTerminal final : public transfer::FollowOperator {
  public:
-  explicit FollowTerminal(bool is_json) : is_json_(is_json) {}
+  FollowTerminal(bool is_json, bool is_export) : is_json_(is_json), is_export_(is_export) {}
 
   Request take_request() override {
     const std::string line = typed_line();
@@ -138,8 +227,8 @@ class FollowTerminal final : public transfer::FollowOperator {
     }
     if (!std::exchange(has_caught_up_, true) || !line.empty()) {
       notice(fmt::format(
-          "Caught up. TTLs in Kindred are extended until the import finishes. To switch, stop the "
-          "writers and {}.",
+          "Caught up. {}To switch, stop the writers and {}.",
+          is_export_ ? "" : "TTLs in Kindred are extended until the import finishes. ",
           is_in_foreground()
               ? "type `finish`. To compare both sides first, type `compare`"
               : fmt::format(
@@ -154,7 +243,7 @@ class FollowTerminal final : public transfer::FollowOperator {
     const auto now = std::chrono::steady_clock::now();
     if (!is_json_) {
       bar_.show(progress.loaded_bytes, progress.phase == "loading" ? progress.snapshot_bytes : 0,
-                follow_progress_text(progress));
+                follow_progress_text(progress, is_export_));
     } else if (is_new_phase || now >= next_line_) {
       next_line_ = now + std::chrono::seconds(1);
       print_line({{"phase", progress.phase},
@@ -208,12 +297,32 @@ class FollowTerminal final : public transfer::FollowOperator {
   }
 
   const bool is_json_;
+  const bool is_export_;
   bool has_caught_up_ = false;
   terminal::ProgressBar bar_;
   std::chrono::steady_clock::time_point next_line_;
   transfer::FollowProgress progress_;
   Json comparison_;
 };
+
+ExitCode follow(const transfer::FollowOptions& options, Output& out, bool is_export,
+                const char* success) {
+  FollowTerminal user(out.is_json(), is_export);
+  transfer::TransferStatus status([&](const std::string& text) { user.notice(text); });
+  RetryingClient target(options.target, RetryingClient::Role::kLive, status);
+  std::optional<EvictionWatch> evictions;
+  if (options.skips_comparison) {  // A comparison would find the evicted keys.
+    evictions.emplace(options.target, target);
+  }
+  (is_export ? transfer::run_live_export : transfer::run_live_import)(options, user, status);
+  const Result<> outcome = evictions && status.ok() ? (*evictions)() : status.result();
+  const Json result = user.finish();
+  if (!outcome) {
+    return out.fail({ExitCode::kFailed, outcome.error(), status.advice()}, result);
+  }
+  out.paragraph(success);
+  return out.finish(result);
+}
 
 }  // namespace
 
@@ -228,29 +337,28 @@ Ending run_import(const client::Endpoint& target, Output& out, const std::string
     return out.fail(file_failure("read", path));
   }
   const int first = std::ungetc(std::fgetc(file), file);
-  const bool is_rdb = first == 'R' || first == 'V';  // It starts with "REDIS" or "VALKEY".
-  if (!is_rdb && first != '*' && first != EOF) {
-    return out.fail({ExitCode::kFailed, "the input is neither an RDB file nor an export",
-                     "If it is compressed, unpack it first."});
-  }
-  if (!is_rdb && (options.keys.is_partial() || !options.prefix.empty())) {
-    return out.fail({ExitCode::kUsage, "an export cannot be filtered or renamed on import",
-                     "Pass --match, --database and --to-database to export instead."});
+  if (first != 'R' && first != 'V') {  // It starts with "REDIS" or "VALKEY".
+    return out.fail({ExitCode::kFailed, "the input is not an RDB file",
+                     first == '*' ? "Load a file of commands with `redis-cli --pipe`."
+                                  : "If it is compressed, unpack it first."});
   }
   transfer::Progress progress;
   RetryingClient server(target, RetryingClient::Role::kTarget, progress.status());
   KINDRED_TRY(check_connection(server.connection()));
   std::error_code ignored;
   const bool can_rewind = std::filesystem::is_regular_file(path, ignored);
+  progress.check_at_end(EvictionWatch(target, server));
   const bool is_done =
-      is_rdb ? transfer::import_rdb(file, can_rewind ? path : "", options, server, progress)
-             : transfer::import_keys(file, server, progress);
+      transfer::import_rdb(file, can_rewind ? path : "", options, server, progress);
   return finish_transfer(out, progress,
                          is_done ? Result<>() : make_error("the import is incomplete"));
 }
 
 Ending run_export(const client::Endpoint& source, Output& out, const std::string& path,
-                  const transfer::Selection& keys) {
+                  const ExportOptions& options) {
+  if (options.keys.to_database && !options.keys.database) {
+    return out.fail({ExitCode::kUsage, "an export cannot merge databases; add --database"});
+  }
   if (path.empty() && (out.is_json() || ::isatty(STDOUT_FILENO) == 1)) {
     return out.fail({ExitCode::kUsage, "name the file to write, because an export is binary"});
   }
@@ -266,7 +374,17 @@ Ending run_export(const client::Endpoint& source, Output& out, const std::string
   if (file == nullptr) {
     return out.fail(file_failure("write", written));
   }
-  if (!transfer::export_keys(server, keys, file, progress)) {
+  // The first bytes of an RDB file are known last, so a pipe gets a copy of the finished file.
+  const File scratch = is_direct ? open_scratch_file(options.work_directory) : nullptr;
+  if (is_direct && scratch == nullptr) {
+    return out.fail(file_failure("create a file in", options.work_directory));
+  }
+  const bool is_done = transfer::export_keys(server, options.keys, options.is_for_valkey,
+                                             is_direct ? scratch.get() : file, progress);
+  if (is_direct && !copy_contents(scratch.get(), file)) {
+    return out.fail(file_failure("write", path.empty() ? "the output" : path));
+  }
+  if (!is_done) {
     return finish_transfer(
         out, progress,
         make_error(is_direct ? "the export is incomplete"
@@ -288,6 +406,7 @@ Ending run_copy(const client::Endpoint& source, const client::Endpoint& target, 
       "`kindred-ctl copy --help` explains how to name both servers and their passwords.";
   KINDRED_TRY(check_connection(from.connection(), kAdvice));
   KINDRED_TRY(check_connection(to.connection(), kAdvice));
+  progress.check_at_end(EvictionWatch(target, to));
   const bool is_done = transfer::copy_keys(from, keys, to, progress);
   return finish_transfer(out, progress,
                          is_done ? Result<>() : make_error("the copy is incomplete"));
@@ -318,17 +437,21 @@ Ending run_follow(const transfer::FollowOptions& options, Output& out) {
   }
   std::signal(SIGINT, interrupt_follow);
   std::signal(SIGTERM, interrupt_follow);
-  FollowTerminal user(out.is_json());
-  transfer::TransferStatus status([&](const std::string& text) { user.notice(text); });
-  transfer::run_live_import(options, user, status);
-  const Json result = user.finish();
-  if (!status.ok()) {
-    return out.fail({ExitCode::kFailed, status.result().error(), status.advice()}, result);
-  }
-  out.paragraph(options.detaches
+  return follow(options, out, /*is_export=*/false,
+                options.detaches
                     ? "The import has ended. The target keeps the data that it had received."
                     : "The import is complete. Point the applications at Kindred.");
-  return out.finish(result);
+}
+
+Ending run_export_follow(const transfer::FollowOptions& options, Output& out) {
+  std::signal(SIGUSR1, note_follow_request);
+  std::signal(SIGUSR2, note_follow_request);
+  KINDRED_TRY(check_connection(client::Connection(options.source)));
+  KINDRED_TRY(check_connection(
+      client::Connection(options.target),
+      "`kindred-ctl export --help` explains how to name the target and its password."));
+  return follow(options, out, /*is_export=*/true,
+                "The export is complete. Point the applications at the target.");
 }
 
 }  // namespace kindred::ctl

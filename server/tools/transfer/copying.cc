@@ -1,12 +1,18 @@
 #include "server/tools/transfer/copying.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <functional>
 #include <set>
 #include <span>
+#include <system_error>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
+#include "protocol/rdb/file_reader.h"
+#include "protocol/rdb/file_writer.h"
+#include "protocol/rdb/payload.h"
 #include "protocol/resp/glob.h"
 #include "server/tools/transfer/command_sender.h"
 
@@ -14,25 +20,33 @@ namespace kindred::transfer {
 
 namespace {
 
-constexpr size_t kReadBytes = 1 << 16;
+/// Returns whether the server is the given product, such as "valkey".
+bool is_product(RetryingClient& server, const std::string& name) {
+  return !info_field(server.ask({"INFO", "server"}).text, name + "_version").empty();
+}
 
-/// The number of pipelined DUMP commands. It is small because the source buffers their replies.
-constexpr size_t kKeysAtOnce = 32;
-
-/// Reads the selected keys with SCAN and DUMP, and passes SELECT and RESTORE commands to `take`. A
-/// key may appear more than once, and concurrent writes may be missed.
+/// Reads the selected keys with SCAN and DUMP, and passes them to `take`. Concurrent writes may be
+/// missed, and a source other than Kindred may return a key more than once.
 class KeyReader {
  public:
   KeyReader(RetryingClient& source, const Selection& selection, Progress& progress,
-            std::function<void(Command)> take)
+            std::function<void(rdb::FileKey)> take)
       : source_(source), selection_(selection), progress_(progress), take_(std::move(take)) {}
 
   void run() {
+    // A user who may not run DINSPECT gets NOPERM, and is then told that siblings may be missing.
+    checks_siblings_ =
+        !selection_.drops_siblings && !source_.ask({"DINSPECT", ""}).text.starts_with("ERR");
     for (const uint64_t database : list_databases()) {
       if (const Result<> selected = source_.select(std::to_string(database)); !selected) {
         return progress_.failed("database " + std::to_string(database), selected.error());
       }
       read_database(database);
+    }
+    if (unsearched_ != 0) {
+      progress_.status().notice("warning: " + std::to_string(unsearched_) +
+                                " hashes or sorted sets are too large to search for siblings, and "
+                                "keep only the newest version of each field");
     }
   }
 
@@ -72,7 +86,6 @@ class KeyReader {
     if (source_.ask({"PEXPIRETIME", ""}, database).type != resp::ReplyType::kInteger) {
       clock_.emplace(source_, database);
     }
-    needs_select_ = selection_.to_database.value_or(database) != 0;
     const auto read_page = [&](const std::vector<std::string>& keys) {
       for (size_t first = 0; first < keys.size() && source_.status().ok(); first += kKeysAtOnce) {
         dump(database, std::span(keys).subspan(first, std::min(kKeysAtOnce, keys.size() - first)));
@@ -88,6 +101,7 @@ class KeyReader {
       source_.connection().append({"DUMP", key});
       source_.connection().append({clock_ ? "PTTL" : "PEXPIRETIME", key});
     }
+    Commands inspections;
     for (const std::string& key : keys) {
       const client::Reply payload = source_.read();
       const client::Reply expiry = source_.read();
@@ -105,95 +119,149 @@ class KeyReader {
       const uint64_t now_ms = clock_ ? clock_->now_ms() : 0;
       const uint64_t expire_at_ms =
           expiry->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(expiry->integer);
-      if (std::exchange(needs_select_, false)) {
-        take_(selection_.select_for(database));
+      if (checks_siblings_) {
+        inspections.push_back(inspect_command(key));
       }
-      take_(restore_command(key, std::move(payload->text), expire_at_ms));
+      take_({.name = key,
+             .payload = std::move(payload->text),
+             .expire_at_ms = expire_at_ms,
+             .database = database});
+    }
+    const Replies descriptions = source_.repeat(database, inspections);
+    for (size_t i = 0; i < inspections.size(); ++i) {
+      report_siblings(database, inspections[i][1], descriptions[i]);
+    }
+  }
+
+  void report_siblings(uint64_t database, const std::string& key, const resp::Reply& description) {
+    constexpr int64_t kSearchedElementsMax = 5000;  // The limit of DINSPECT.
+    const std::string& type = field_of(description, "type").text;
+    if (description.is_error()) {
+      progress_.failed(
+          key, "the check for siblings, which --drop-siblings skips, failed: " + description.text);
+    } else if (shows_siblings(description)) {
+      progress_.failed(key, "its siblings in database " + std::to_string(database) +
+                                " were reduced to one value; resolve them, or add --drop-siblings");
+    } else if ((type == "hash" || type == "zset") &&
+               field_of(description, "elements").integer > kSearchedElementsMax) {
+      ++unsearched_;
     }
   }
 
   RetryingClient& source_;
   const Selection& selection_;
   Progress& progress_;
-  const std::function<void(Command)> take_;
+  const std::function<void(rdb::FileKey)> take_;
   std::optional<ServerClock> clock_;  // Set if the source has only PTTL, as Redis has before 7.0.
-  bool needs_select_ = false;
+  bool checks_siblings_ = false;
+  uint64_t unsearched_ = 0;
 };
 
-/// Sends each complete command that the parser holds. Returns false on invalid input or a
-/// connection failure.
-bool send_commands(resp::ReplyParser& parser, CommandSender& sender, Progress& progress) {
-  resp::Reply command;
-  resp::ReplyStatus status{};
-  while ((status = parser.next(command)) != resp::ReplyStatus::kNeedMore) {
-    if (status == resp::ReplyStatus::kError || command.type != resp::ReplyType::kArray ||
-        command.elements.empty()) {
-      progress.failed("the input is not a RESP command stream");
-      return false;
-    }
-    Command words;
-    for (resp::Reply& word : command.elements) {
-      words.push_back(std::move(word.text));
-    }
-    if (!sender.send(std::move(words))) {
-      return false;
-    }
+std::vector<std::string> read_libraries(RetryingClient& source, const Selection& selection,
+                                        Progress& progress) {
+  const resp::Reply dump = source.ask({"FUNCTION", "DUMP"});
+  auto libraries = rdb::decode_functions(dump.text, rdb::ContentLimits().bytes_max);
+  if (libraries) {
+    return std::move(*libraries);
   }
-  return true;
+  // Redis has no functions before 7.0.
+  if (selection.has_libraries() && source.status().ok() &&
+      !dump.text.starts_with("ERR unknown command")) {
+    progress.failed("the function libraries, which --database leaves out, could not be read: " +
+                    (dump.is_error() ? dump.text : libraries.error()));
+  }
+  return {};
+}
+
+/// Returns the libraries if the selection includes them, and otherwise says that it does not.
+std::vector<std::string> selected_libraries(std::vector<std::string> libraries,
+                                            const Selection& selection, Progress& progress) {
+  if (!selection.has_libraries() && !libraries.empty()) {
+    progress.status().notice("skipped: " + std::to_string(libraries.size()) +
+                             " function libraries, because only some keys were selected");
+    libraries.clear();
+  }
+  return libraries;
 }
 
 }  // namespace
+
+bool shows_siblings(const resp::Reply& description) {
+  return field_of(description, "versions").elements.size() > 1 ||
+         !field_of(description, "conflicts").elements.empty();
+}
 
 bool Selection::contains(uint64_t source, std::string_view name) const {
   return source == database.value_or(source) && (pattern == "*" || resp::glob_match(pattern, name));
 }
 
-bool export_keys(RetryingClient& source, const Selection& selection, std::FILE* out,
-                 Progress& progress) {
-  constexpr char kNotWritten[] = "could not write to the output";
-  const auto write = [&](const Command& command) {
-    std::string bytes;
-    client::append_command({command.begin(), command.end()}, &bytes);
-    if (std::fwrite(bytes.data(), 1, bytes.size(), out) != bytes.size()) {
-      progress.status().fail(kNotWritten);
-    } else if (command.front() != "SELECT") {
-      progress.moved(bytes.size());
+bool export_keys(RetryingClient& source, const Selection& selection, bool is_for_valkey,
+                 std::FILE* out, Progress& progress) {
+  const auto check = [&](bool is_written) {
+    if (!is_written) {
+      progress.status().fail("could not write the file: " + std::generic_category().message(errno));
     }
   };
-  KeyReader(source, selection, progress, write).run();
-  if (std::fflush(out) != 0) {
-    progress.status().fail(kNotWritten);
+  const auto write = [&](std::string_view bytes) {
+    check(std::fwrite(bytes.data(), 1, bytes.size(), out) == bytes.size());
+  };
+  rdb::FileWriter file(write);
+  write(file.head());
+  for (const std::string& code :
+       selected_libraries(read_libraries(source, selection, progress), selection, progress)) {
+    file.add_library(code);
   }
+  const bool may_repeat = !is_product(source, "kindred");
+  std::unordered_set<std::string> seen;
+  const auto add = [&](rdb::FileKey key) {
+    if (may_repeat && !seen.insert(std::to_string(key.database) + " " + key.name).second) {
+      return;
+    }
+    if (is_for_valkey) {
+      key.payload = rdb::payload_for_valkey(std::move(key.payload));
+    }
+    if (file.add_key(selection.to_database.value_or(key.database), key.name, key.payload,
+                     key.expire_at_ms)) {
+      progress.moved(key.name.size() + key.payload.size());
+    } else {
+      progress.failed(key.name,
+                      "the value cannot be written to an RDB file; use `kindred-ctl copy`");
+    }
+  };
+  KeyReader(source, selection, progress, add).run();
+  if (progress.status().ok()) {
+    write(file.tail());
+  }
+  check(std::fseek(out, 0, SEEK_SET) == 0);
+  write(file.head());
+  check(std::fflush(out) == 0);
   return progress.finish();
 }
 
-bool import_keys(std::FILE* in, RetryingClient& target, Progress& progress) {
-  progress.start(0);
-  CommandSender sender(target, progress, CommandSender::Retries::kNo);
-  resp::ReplyParser parser;
-  std::vector<char> bytes(kReadBytes);
-  bool keep_going = true;
-  while (keep_going) {
-    const size_t size = std::fread(bytes.data(), 1, bytes.size(), in);
-    if (size == 0) {
-      break;
+void load_libraries(const std::vector<std::string>& libraries, const Selection& selection,
+                    RetryingClient& target, Progress& progress) {
+  for (const std::string& code : selected_libraries(libraries, selection, progress)) {
+    if (const resp::Reply reply = target.ask({"FUNCTION", "LOAD", "REPLACE", code});
+        reply.is_error()) {
+      progress.failed(code.substr(0, code.find('\n')),
+                      "the target refused this function library: " + reply.text);
     }
-    parser.feed({bytes.data(), size});
-    keep_going = send_commands(parser, sender, progress);
   }
-  if (std::ferror(in) != 0) {
-    progress.failed("could not read the input");
-  } else if (keep_going && parser.has_unfinished_input()) {
-    progress.failed("the input ends in the middle of a command");
-  }
-  sender.finish();
-  return progress.finish();
 }
 
 bool copy_keys(RetryingClient& source, const Selection& selection, RetryingClient& target,
                Progress& progress) {
+  load_libraries(read_libraries(source, selection, progress), selection, target, progress);
+  const bool is_for_valkey = is_product(target, "valkey");
   CommandSender sender(target, progress, CommandSender::Retries::kYes);
-  const auto send = [&](Command command) { sender.send(std::move(command)); };
+  const auto send = [&](rdb::FileKey key) {
+    if (is_for_valkey) {
+      key.payload = rdb::payload_for_valkey(std::move(key.payload));
+    }
+    if (sender.send(selection.select_for(key.database))) {
+      sender.send(restore_command(std::move(key.name), std::move(key.payload), key.expire_at_ms));
+    }
+  };
   KeyReader(source, selection, progress, send).run();
   sender.finish();
   return progress.finish();

@@ -8,10 +8,20 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/tools/transfer/retrying_client.h"
 
 namespace kindred::transfer {
+
+/// The number of pipelined DUMP commands. It is small because the source buffers their replies.
+inline constexpr size_t kKeysAtOnce = 32;
+
+inline Command inspect_command(const std::string& key) {
+  return {"DINSPECT", key, "RANGE", "0", "0"};
+}
+/// Returns whether the reply to inspect_command() shows versions that DUMP leaves out.
+bool shows_siblings(const resp::Reply& description);
 
 /// The keys to transfer and their destination database.
 struct Selection {
@@ -19,8 +29,10 @@ struct Selection {
   std::optional<uint64_t> database;  // The source database, or nullopt for all.
   /// The target database, or nullopt to keep each key's database number.
   std::optional<uint64_t> to_database;
+  bool drops_siblings = false;  // Whether the value that reads return is enough of each key.
 
   bool is_partial() const { return database || to_database || pattern != "*"; }
+  bool has_libraries() const { return !database && pattern == "*"; }
   bool contains(uint64_t source, std::string_view name) const;
 
   /// Returns the SELECT command to send before the keys of database `source`.
@@ -36,12 +48,14 @@ struct ImportOptions {
   bool is_unchecked = false;  // Import the readable part of a corrupt file.
 };
 
-/// Writes the selected keys to `out` as commands for `redis-cli --pipe` or import_keys().
-bool export_keys(RetryingClient& source, const Selection& selection, std::FILE* out,
-                 Progress& progress);
+/// Writes the selected keys to `out`, which must be empty and seekable, as an RDB file. If the
+/// transfer is stopped, the file lacks its end, so that no server loads it.
+bool export_keys(RetryingClient& source, const Selection& selection, bool is_for_valkey,
+                 std::FILE* out, Progress& progress);
 
-/// Sends the RESP commands from `in` to the target.
-bool import_keys(std::FILE* in, RetryingClient& target, Progress& progress);
+/// Adds or replaces function libraries if the selection includes them.
+void load_libraries(const std::vector<std::string>& libraries, const Selection& selection,
+                    RetryingClient& target, Progress& progress);
 
 /// Copies the selected keys between two running servers.
 bool copy_keys(RetryingClient& source, const Selection& selection, RetryingClient& target,

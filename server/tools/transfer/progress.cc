@@ -45,6 +45,10 @@ void Progress::print(const std::string& line) {
 }
 
 bool Progress::finish() {
+  if (const Result<> checked = final_check_ && status_.ok() ? final_check_() : Result<>();
+      !checked) {
+    failed(checked.error());
+  }
   if (!status_.ok()) {
     failed(status_.result().error());
   }

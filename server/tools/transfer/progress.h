@@ -66,6 +66,8 @@ class Progress {
   void failed(std::string_view key, std::string_view why);
   /// Records a failure that does not concern a particular key.
   void failed(std::string_view why) { failed({}, why); }
+  /// Makes finish() run a check of the transfer's effect, unless the transfer has been stopped.
+  void check_at_end(std::function<Result<>()> check) { final_check_ = std::move(check); }
   /// Prints the final totals and the failures, including that of status(). Returns true if there
   /// were none.
   bool finish();
@@ -81,6 +83,7 @@ class Progress {
   std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
   uint64_t expected_ = 0;
   Totals totals_;
+  std::function<Result<>()> final_check_;
   terminal::ProgressBar bar_;
   TransferStatus status_{[this](const std::string& line) { print(line); }};
 };

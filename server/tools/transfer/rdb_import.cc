@@ -84,12 +84,6 @@ std::string identity_of(std::FILE* file, const ImportOptions& options, RetryingC
   return std::to_string(rdb::crc64(0, fingerprint));
 }
 
-void print_skipped(uint64_t count, const char* what) {
-  if (count > 0) {
-    std::fprintf(stderr, "skipped: %" PRIu64 " %s\n", count, what);
-  }
-}
-
 class RdbImport {
  public:
   RdbImport(std::FILE* file, const ImportOptions& options, RetryingClient& target,
@@ -127,6 +121,8 @@ class RdbImport {
   bool run() {
     progress_.start(keys_);
     rdb::FileReader reader = reader_of(file_, kPayloadBytesMax);
+    std::vector<std::string> libraries;
+    reader.on_library([&](std::string code) { libraries.push_back(std::move(code)); });
     CommandSender sender(target_, progress_, CommandSender::Retries::kYes, from_);
     const TransferStatus& status = progress_.status();
     rdb::FileKey key;
@@ -143,14 +139,17 @@ class RdbImport {
         has_saved_progress &= bookmark_->write(sender.resume_point());
       }
     }
-    const bool is_interrupted = !status.ok() || !sender.finish();
+    if (status.ok() && sender.finish()) {
+      load_libraries(libraries, options_.keys, target_, progress_);
+    }
+    const bool is_interrupted = !status.ok();
     if (!is_interrupted && next == Next::kDamaged) {
       progress_.failed(defect_of(reader, file_));
     }
     const bool is_complete = progress_.finish();
-    print_skipped(expired_, "keys that have expired");
-    print_skipped(reader.functions(),
-                  "function libraries; copy them with FUNCTION DUMP and FUNCTION RESTORE");
+    if (expired_ > 0) {
+      std::fprintf(stderr, "skipped: %" PRIu64 " keys that have expired\n", expired_);
+    }
     if (bookmark_ && !is_interrupted) {
       std::remove(bookmark_->path.c_str());
     } else if (bookmark_) {

@@ -124,7 +124,9 @@ TEST(FileReaderTest, CorruptionIsReportedWithItsOffset) {
                                    "a",
                                    14)))
                 .defect,
-            "a value of type 99 of RDB version 12 is unsupported and cannot be skipped at byte 14");
+            "key 'a' in database 0: a value of type 99 of RDB version 12 is unsupported and cannot "
+            "be skipped at byte 14; delete that key at the source and save again, or move the "
+            "other keys with `kindred-ctl copy`");
 }
 
 TEST(FileReaderTest, ArraysAndKeyMetadataAreLeftForRestoreToJudge) {

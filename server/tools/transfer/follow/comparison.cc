@@ -253,16 +253,22 @@ bool is_due(const resp::Reply& expiry, const resp::Reply& time) {
 
 class Comparison {
  public:
-  Comparison(RetryingClient& source, ImportTarget& target, const CatchUp& catch_up)
+  /// `import`, unless it is null, tells which part of the target to compare.
+  Comparison(RetryingClient& source, RetryingClient& target, ImportTarget* import,
+             const CatchUp& catch_up)
       : source_(source),
         target_(target),
+        import_(import),
         catch_up_(catch_up),
         status_(source.status()),
-        with_field_ttls_(supports_field_ttls(source) && supports_field_ttls(target.server())) {}
+        with_field_ttls_(supports_field_ttls(source) && supports_field_ttls(target)) {}
 
-  std::optional<ComparisonResult> run(const std::function<void(uint64_t)>& on_progress) {
+  std::optional<ComparisonResult> run(std::set<uint64_t> databases,
+                                      const std::function<void(uint64_t)>& on_progress) {
     compare_libraries();
-    std::set<uint64_t> databases = target_.checkpoint().databases;
+    if (import_ != nullptr) {
+      databases = import_->checkpoint().databases;
+    }
     databases.merge(databases_in(source_.call({"INFO", "keyspace"})));
     for (const uint64_t database : databases) {
       database_ = database;
@@ -270,9 +276,10 @@ class Comparison {
         on_progress(result_.keys += keys.size());
         return compare_keys(keys);
       });
-      target_.scan(database, [&](const std::vector<std::string>& keys) {
-        return compare_keys(missing_at_source(keys));
-      });
+      const auto find_extra = [&](const std::vector<std::string>& keys) {
+        return compare_keys(missing_keys(source_, database, keys));
+      };
+      import_ != nullptr ? import_->scan(database, find_extra) : target_.scan(database, find_extra);
     }
     return is_in_step_ && status_.ok() ? std::optional(result_) : std::nullopt;
   }
@@ -301,27 +308,12 @@ class Comparison {
 
   void compare_libraries() {
     const resp::Reply replies = read_in_step({kListLibraries});
-    auto actual = libraries_in(target_.server().call(kListLibraries));
+    auto actual = libraries_in(target_.call(kListLibraries));
     for (const auto& [name, code] : libraries_in(element_of(replies, 0))) {
       if (actual[name] != code) {
         result_.differences.push_back({0, name, "the function library differs"});
       }
     }
-  }
-
-  std::vector<std::string> missing_at_source(const std::vector<std::string>& keys) {
-    Commands queries;
-    for (const std::string& key : keys) {
-      queries.push_back({"EXISTS", key});
-    }
-    const Replies replies = source_.require(database_, queries);
-    std::vector<std::string> missing;
-    for (size_t i = 0; i < keys.size(); ++i) {
-      if (replies[i].integer == 0) {
-        missing.push_back(keys[i]);
-      }
-    }
-    return missing;
   }
 
   bool compare_keys(const std::vector<std::string>& keys) {
@@ -354,7 +346,7 @@ class Comparison {
     if (!compared.empty() && !catch_up(expected.back())) {
       return;
     }
-    const Replies actual = run_reads(target_.server(), database_, compared);
+    const Replies actual = run_reads(target_, database_, compared);
     auto reply = actual.begin();
     for (size_t i = 0; i < reads.size() && continues(); ++i) {
       if (reads[i].is_compared() && !replies_agree(reads[i], expected[i], *reply++) &&
@@ -380,7 +372,7 @@ class Comparison {
     const resp::Reply& expected = element_of(replies, 0);
     const bool is_extra = element_of(replies, 1).integer == kMissingKey;
     const resp::Reply& time = element_of(replies, 2);
-    Replies found = run_reads(target_.server(), database_, {read.command, expiry_query});
+    Replies found = run_reads(target_, database_, {read.command, expiry_query});
     resp::Reply& actual = found[0];
     const resp::Reply& expiry = found[1];
     hide_expired_fields(read, time, expected, &actual);
@@ -400,7 +392,7 @@ class Comparison {
     if (!with_field_ttls_ || (read.command[0] != "HMGET" && read.command[0] != "HPEXPIRETIME")) {
       return;
     }
-    const Replies times = run_reads(target_.server(), database_, {field_expiry_query(read)});
+    const Replies times = run_reads(target_, database_, {field_expiry_query(read)});
     for (size_t i = 0; i < actual->elements.size(); ++i) {
       const resp::Reply& field = element_of(expected, i);
       if ((field.is_null() || field.integer == kMissingKey) &&
@@ -411,7 +403,8 @@ class Comparison {
   }
 
   RetryingClient& source_;
-  ImportTarget& target_;
+  RetryingClient& target_;
+  ImportTarget* const import_;
   const CatchUp& catch_up_;
   const TransferStatus& status_;
   const bool with_field_ttls_;
@@ -426,7 +419,30 @@ class Comparison {
 std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTarget& target,
                                                 const CatchUp& catch_up,
                                                 const std::function<void(uint64_t)>& on_progress) {
-  return Comparison(source, target, catch_up).run(on_progress);
+  return Comparison(source, target.server(), &target, catch_up).run({}, on_progress);
+}
+
+std::optional<ComparisonResult> compare_idle_servers(
+    RetryingClient& source, RetryingClient& target, const std::set<uint64_t>& databases,
+    const std::function<void(uint64_t)>& on_progress) {
+  const CatchUp stay = [](const StreamPosition&) { return true; };
+  return Comparison(source, target, nullptr, stay).run(databases, on_progress);
+}
+
+std::vector<std::string> missing_keys(RetryingClient& server, uint64_t database,
+                                      const std::vector<std::string>& keys) {
+  Commands queries;
+  for (const std::string& key : keys) {
+    queries.push_back({"EXISTS", key});
+  }
+  const Replies replies = server.require(database, queries);
+  std::vector<std::string> missing;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    if (replies[i].integer == 0) {
+      missing.push_back(keys[i]);
+    }
+  }
+  return missing;
 }
 
 }  // namespace kindred::transfer

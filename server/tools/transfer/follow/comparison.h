@@ -33,4 +33,13 @@ std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTa
                                                 const CatchUp& catch_up,
                                                 const std::function<void(uint64_t)>& on_progress);
 
+/// Compares two servers that receive no writes.
+std::optional<ComparisonResult> compare_idle_servers(
+    RetryingClient& source, RetryingClient& target, const std::set<uint64_t>& databases,
+    const std::function<void(uint64_t)>& on_progress);
+
+/// Returns those of the keys that the server does not have.
+std::vector<std::string> missing_keys(RetryingClient& server, uint64_t database,
+                                      const std::vector<std::string>& keys);
+
 }  // namespace kindred::transfer

@@ -22,10 +22,12 @@ struct FollowOptions {
   bool finishes = false;          // Finish without waiting for a request.
   bool skips_comparison = false;  // Finish without comparing.
   bool detaches = false;          // End an interrupted import without contacting the source.
+  bool drops_siblings = false;    // Do not count siblings as differences of an export.
 };
 
 struct FollowProgress {
   /// One of connecting, receiving, clearing, loading, following, draining, comparing and releasing.
+  /// An export has the phase copying instead of loading.
   std::string_view phase = "connecting";
   bool is_connected = false;  // Whether the link to the source is up.
   uint64_t keys = 0;          // The keys that this phase has processed.
