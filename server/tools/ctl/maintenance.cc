@@ -125,11 +125,12 @@ class Stopwatch {
   terminal::ProgressBar bar_;
 };
 
-Answer take_backup(NodeClient& node, const std::string& name) {
+Answer take_backup(NodeClient& node, const std::string& name, bool may_be_partial) {
   Stopwatch stopwatch;
   const auto show = [&] { stopwatch.show("backing up"); };
-  return name.empty() ? node.call_slow({"RING", "BACKUP"}, show)
-                      : node.call_slow({"RING", "BACKUP", name}, show);
+  NodeClient::Words command = {"RING", "BACKUP", name, may_be_partial ? "PARTIAL" : ""};
+  std::erase(command, "");
+  return node.call_slow(command, show);
 }
 
 Result<std::string> verify_with_progress(const std::string& path) {
@@ -157,8 +158,8 @@ Ending run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partition
   return ClusterRepair(node, *report).run(out, partitions);
 }
 
-Ending run_backup(NodeClient& node, Output& out, const std::string& name) {
-  const auto parts = take_backup(node, name);
+Ending run_backup(NodeClient& node, Output& out, const std::string& name, bool may_be_partial) {
+  const auto parts = take_backup(node, name, may_be_partial);
   KINDRED_TRY(parts);
   std::map<std::string, std::vector<std::string>> nodes_by_place;
   bool is_partial = false;
@@ -168,7 +169,7 @@ Ending run_backup(NodeClient& node, Output& out, const std::string& name) {
         .push_back(text_at(part, "node"));
   }
   out.paragraph(is_partial ? "The backup is partial. It lacks the writes that only the unreachable "
-                             "data centre holds."
+                             "nodes hold."
                            : "The backup is complete.");
   for (const auto& [place, nodes] : nodes_by_place) {
     out.paragraph(fmt::format("{}: {}", report::list_text(nodes), place), "  ");
