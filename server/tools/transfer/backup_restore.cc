@@ -229,7 +229,7 @@ class BackupRestore {
   struct DatabaseSender {
     DatabaseSender(const client::Endpoint& endpoint, Progress& progress)
         : target(endpoint, RetryingClient::Role::kTarget, progress.status()),
-          sender(target, progress, CommandSender::Retries::kYes) {}
+          sender(target, progress) {}
 
     RetryingClient target;
     CommandSender sender;

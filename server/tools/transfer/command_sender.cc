@@ -28,11 +28,9 @@ bool makes_string(const std::vector<std::string>& words) {
 
 }  // namespace
 
-CommandSender::CommandSender(RetryingClient& target, Progress& progress, Retries retries,
-                             ResumePoint resume_point)
+CommandSender::CommandSender(RetryingClient& target, Progress& progress, ResumePoint resume_point)
     : target_(target),
       progress_(progress),
-      retries_(retries),
       word_bytes_max_(target.max_bulk_length()),
       next_position_(resume_point.position),
       left_over_(std::move(resume_point.left_over)) {}
@@ -78,8 +76,7 @@ bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
   std::deque<Command>& kind = gathered_[makes_string(command.words) ? 0 : 1];
   gathered_bytes_ += command.bytes;
   kind.push_back(std::move(command));
-  const bool is_enough =
-      retries_ == Retries::kNo || kind.size() >= kGatheredMax || gathered_bytes_ >= kBytesMax;
+  const bool is_enough = kind.size() >= kGatheredMax || gathered_bytes_ >= kBytesMax;
   const bool is_busy = retry_queue_.size() >= kCommandsMax || retry_bytes_ >= kBytesMax;
   return !is_enough || (send_gathered() && (!is_busy || finish()));
 }
@@ -124,10 +121,9 @@ bool CommandSender::drain(size_t commands_left, size_t bytes_left) {
     bytes_ -= command.bytes;
     if (!reply->is_error()) {
       progress_.moved(command.bytes);
-    } else if (retries_ == Retries::kYes && reply->text.starts_with("BUSYKEY")) {
+    } else if (reply->text.starts_with("BUSYKEY")) {
       progress_.kept();
-    } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
-               is_transient_error(reply->text)) {
+    } else if (command.attempts < kAttemptsMax && is_transient_error(reply->text)) {
       retry_bytes_ += command.bytes;
       retry_queue_.push_back(std::move(command));
     } else {

@@ -26,13 +26,10 @@ struct ResumePoint {
 /// batched separately, because alternating between the two can stall a Kindred node's pipeline.
 class CommandSender {
  public:
-  /// Whether commands may be reordered, and retried after transient errors such as TRYAGAIN or
-  /// NOQUORUM. With retries, BUSYKEY means that the key was kept, and is not a failure.
-  enum class Retries : uint8_t { kNo, kYes };
-
+  /// Commands may be reordered, and retried after transient errors such as TRYAGAIN or
+  /// NOQUORUM. BUSYKEY means that the key was kept, and is not a failure.
   /// `resume_point` is the saved progress if an import is being resumed.
-  CommandSender(RetryingClient& target, Progress& progress, Retries retries,
-                ResumePoint resume_point = {});
+  CommandSender(RetryingClient& target, Progress& progress, ResumePoint resume_point = {});
 
   /// Queues a command that came from file offset `position`. If the target rejected the last
   /// SELECT, the command is recorded as failed and is not sent. Returns false if the transfer has
@@ -61,7 +58,6 @@ class CommandSender {
 
   RetryingClient& target_;
   Progress& progress_;
-  Retries retries_;
   /// The unsent commands for strings (index 0) and other types (index 1).
   std::array<std::deque<Command>, 2> gathered_;
   size_t gathered_bytes_ = 0;

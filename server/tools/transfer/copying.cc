@@ -253,7 +253,7 @@ bool copy_keys(RetryingClient& source, const Selection& selection, RetryingClien
                Progress& progress) {
   load_libraries(read_libraries(source, selection, progress), selection, target, progress);
   const bool is_for_valkey = is_product(target, "valkey");
-  CommandSender sender(target, progress, CommandSender::Retries::kYes);
+  CommandSender sender(target, progress);
   const auto send = [&](rdb::FileKey key) {
     if (is_for_valkey) {
       key.payload = rdb::payload_for_valkey(std::move(key.payload));

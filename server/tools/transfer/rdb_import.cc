@@ -123,7 +123,7 @@ class RdbImport {
     rdb::FileReader reader = reader_of(file_, kPayloadBytesMax);
     std::vector<std::string> libraries;
     reader.on_library([&](std::string code) { libraries.push_back(std::move(code)); });
-    CommandSender sender(target_, progress_, CommandSender::Retries::kYes, from_);
+    CommandSender sender(target_, progress_, from_);
     const TransferStatus& status = progress_.status();
     rdb::FileKey key;
     Next next = Next::kKey;
