@@ -132,7 +132,7 @@ std::vector<CounterShare> Counter::shares() const {
       const bool covers = one.span.run <= span.through;
       const bool is_gone = one.span.ttl.is_gone();
       const bool renews = one.kind == CounterRecord::kRenewal && covers && !is_gone;
-      // In a collection, an earlier run can still have its own record, which rewrite() has left.
+      // A collection can keep the record of an earlier TTL window. Later ones must not override it.
       CounterRecord kind = one.kind;
       if (type_ != kTypeCounter &&
           (kind == CounterRecord::kIncrements || kind == CounterRecord::kRenewal)) {
@@ -247,7 +247,7 @@ CounterEdit Counter::renew(const CounterTtl& ttl, uint64_t now_ms) const {
 }
 
 CounterEdit Counter::rewrite(FunctionRef<CounterTtl(CounterTtl)> change, uint64_t now_ms) const {
-  // Another site may have renewed a writer's first expired record without copying it.
+  // Keep each writer's oldest expired record, because another site may have extended its TTL.
   const auto stays = [this](const Dot& record, CounterRecord kind) {
     return has_expired(record) && std::ranges::none_of(entries_, [&](const Entry& one) {
              return one.record == record ? is_continued(entries_, one.span)

@@ -709,7 +709,7 @@ class StagedKey::Write {
     return outcome;
   }
 
-  /// Removes what an overruled marker has expired, as the collection's next write would.
+  /// Removes the elements that the shorter of two concurrent TTLs has expired.
   Outcome remove_overruled() {
     MarkerScope held = scope_of_expiry(*state_, next_expiry_ms_);
     drop_expired();

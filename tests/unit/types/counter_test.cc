@@ -629,7 +629,7 @@ TEST(CounterWindows, CollectionsFollowStringsThroughAnOutage) {
   }
 }
 
-// The collection is too large for copies until it expires.
+// With more than 32 live counters, EXPIRE does not record the sums that it has seen.
 TEST(CounterWindows, ALargeCollectionKeepsWhatEitherSiteShows) {
   const auto sum = [](CounterWindow& window, size_t site) {
     const std::string text = window.ask(site, {"HGET", "k", "f"});
