@@ -10,12 +10,11 @@ namespace kindred::commands {
 namespace {
 
 constexpr std::string_view kMissingCommands[] = {
-    "arcount",     "ardel",      "ardelrange",  "arget",    "argetrange",  "argrep",
-    "arinfo",      "arinsert",   "arlastitems", "arlen",    "armget",      "armset",
-    "arnext",      "arop",       "arring",      "arscan",   "arseek",      "arset",
-    "clusterscan", "commandlog", "debug",       "failover", "hotkeys",     "increx",
-    "lolwut",      "migrate",    "pfselftest",  "psync",    "replconf",    "replicaof",
-    "slaveof",     "sync",       "trimslots",   "xcfgset",  "xidmprecord", "xnack"};
+    "arcount",   "ardel",       "ardelrange", "arget",   "argetrange",  "argrep",     "arinfo",
+    "arinsert",  "arlastitems", "arlen",      "armget",  "armset",      "arnext",     "arop",
+    "arring",    "arscan",      "arseek",     "arset",   "clusterscan", "commandlog", "debug",
+    "failover",  "hotkeys",     "increx",     "lolwut",  "migrate",     "pfselftest", "psync",
+    "replicaof", "slaveof",     "trimslots",  "xcfgset", "xidmprecord", "xnack"};
 
 // The commands of vector sets, and the prefixes of other modules' commands.
 constexpr std::string_view kModuleCommands[] = {

@@ -17,9 +17,14 @@ std::string_view value_in(std::string_view payload) {
 
 }  // namespace
 
+FileWriter::FileWriter(Write write, std::optional<uint16_t> fixed_version)
+    : write_(std::move(write)), fixed_version_(fixed_version) {
+  checksum_ = fixed_version_ ? crc64(0, head()) : 0;
+}
+
 void FileWriter::append(std::string_view bytes) {
   body_bytes_ += bytes.size();
-  body_checksum_ = crc64(body_checksum_, bytes);
+  checksum_ = crc64(checksum_, bytes);
   write_(bytes);
 }
 
@@ -55,8 +60,9 @@ bool FileWriter::add_key(uint64_t database, std::string_view name, std::string_v
 }
 
 std::string FileWriter::head() const {
-  const std::string digits = std::to_string(version_);
-  std::string head = version_ >= kValkeyVersionMin ? "VALKEY000" : "REDIS0000";
+  const uint16_t version = fixed_version_.value_or(version_);
+  const std::string digits = std::to_string(version);
+  std::string head = version >= kValkeyVersionMin ? "VALKEY000" : "REDIS0000";
   std::copy(digits.rbegin(), digits.rend(), head.rbegin());
   return head;
 }
@@ -64,12 +70,12 @@ std::string FileWriter::head() const {
 std::string FileWriter::tail() const {
   // The CRC is linear: that of the file is that of the body XOR that of the head followed by zeros.
   const std::string zeros(1 << 16, '\0');
-  uint64_t of_head = crc64(0, head());
-  for (uint64_t done = 0; done < body_bytes_; done += zeros.size()) {
+  uint64_t of_head = fixed_version_ ? 0 : crc64(0, head());
+  for (uint64_t done = 0; of_head != 0 && done < body_bytes_; done += zeros.size()) {
     of_head = crc64(of_head, std::string_view(zeros).substr(0, body_bytes_ - done));
   }
   std::string tail(1, static_cast<char>(Opcode::kEnd));
-  const uint64_t checksum = crc64(of_head ^ body_checksum_, tail);
+  const uint64_t checksum = crc64(of_head ^ checksum_, tail);
   ByteWriter(&tail).u64(checksum);
   return tail;
 }

@@ -18,7 +18,8 @@ class FileWriter {
  public:
   using Write = std::function<void(std::string_view)>;
 
-  explicit FileWriter(Write write) : write_(std::move(write)) {}
+  /// With a `fixed_version`, the head declares that whatever follows, and can be sent first.
+  explicit FileWriter(Write write, std::optional<uint16_t> fixed_version = std::nullopt);
 
   void add_library(std::string_view code);
   /// Returns false, and adds nothing, if `payload` is not a plain RDB value. `expire_at_ms` is 0
@@ -34,10 +35,11 @@ class FileWriter {
   void append(std::string_view bytes);
 
   Write write_;
+  std::optional<uint16_t> fixed_version_;
   uint16_t version_ = kVersionOfScoresAsDoubles;
   std::optional<uint64_t> database_;
   uint64_t body_bytes_ = 0;
-  uint64_t body_checksum_ = 0;
+  uint64_t checksum_ = 0;  // It includes the head only if the version is fixed.
 };
 
 /// Converts Kindred's payload of a hash with field TTLs to the encoding of Valkey 9. Any other

@@ -18,7 +18,7 @@ namespace {
 /// Returns whether the command waits for other clients, changes the user or the protocol, or does
 /// not send exactly one reply.
 bool needs_connection(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
-  constexpr std::string_view kNames[] = {"client|reply", "client|tracking", "monitor"};
+  constexpr std::string_view kNames[] = {"client|reply", "client|tracking", "monitor", "sync"};
   return spec.has(commands::CommandFlag::kNoAuth) || spec.name.ends_with("subscribe") ||
          session::may_block(spec, args) || std::ranges::count(kNames, spec.name) != 0;
 }

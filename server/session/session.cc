@@ -67,6 +67,7 @@ void Session::reset() {
   info_.name.clear();
   info_.evictable = true;
   info_.no_touch = false;
+  info_.ignores_expiry = false;
   replies_.set_enabled(true);
   replies_.set_skips_next(false);
   write_history_.clear();
@@ -543,6 +544,13 @@ void Session::wake_task(uint32_t sequence) {
   hub_.wake_next_iteration(token_of(sequence, 0).pack());
 }
 
+void Session::wake_task_when_sent() {
+  wakes_when_sent_ = replies_.pending_bytes() != 0;
+  if (!wakes_when_sent_) {
+    wake_task(slots().head());
+  }
+}
+
 void Session::continue_command(const TokenParts& token, const Continuation& deliver) {
   const uint32_t sequence = slots().sequence_of(token.slot);
   KINDRED_ASSERT(slots().in_use(sequence) && !slots().at(sequence).ready,
@@ -675,6 +683,9 @@ void Session::consumed(size_t size) {
   ++hub_.stats().writes;
   hub_.stats().bytes_sent += size;
   info_.last_active_ms = hub_.service().cluster_now_ms();
+  if (wakes_when_sent_) [[unlikely]] {
+    wake_task_when_sent();
+  }
   if (stalled_ && hub_.gate().has_capacity(*this)) {
     hub_.sessions().note_stall_ended(*this);
   }

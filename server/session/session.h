@@ -156,6 +156,8 @@ class Session final : private resp::LargeBulkSender {
   bool is_internal() const { return internal_.owner != nullptr; }
   /// Calls number_done() on the command's task in the next event loop iteration.
   void wake_task(uint32_t sequence);
+  /// Calls wake_task() for the oldest command once all output has been sent.
+  void wake_task_when_sent();
   /// Implements RESET, which restores the state of a new connection except for the address and id.
   void reset();
   /// Keeps reading the socket during a long-running command, so that a disconnect is noticed.
@@ -265,6 +267,7 @@ class Session final : private resp::LargeBulkSender {
   bool keeps_reading_ = false;
   bool stalled_ = false;  // Whether execution waits for a response or for output to drain.
   bool has_abandoned_wait_ = false;
+  bool wakes_when_sent_ = false;
 };
 
 }  // namespace kindred::session

@@ -220,13 +220,15 @@ class DataTransferTest(unittest.TestCase):
 
     def test_dropped_siblings_and_libraries_are_failures(self):
         ours, theirs = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.redis_port}"
+        self.node.hset("large", mapping=dict.fromkeys(range(6000), 1))
         for value in ("apples", "pears"):
+            self.node.execute_command("DPUT", "large", "", value, "FIELD", "fruit")
             self.node.set("plain", value)
             self.node.execute_command("DPUT", "cart", "", value)
             self.node.execute_command("DPUT", "hash", "", value, "FIELD", "fruit")
         for arguments in (("copy", ours, theirs), ("export", ours)):
             code, _, printed = self.transfer(*arguments)
-            self.assertEqual((code, sorted(re.findall(r"failed: (\w+): its siblings", printed))), (1, ["cart", "hash"]))
+            self.assertEqual((code, sorted(re.findall(r"failed: (\w+): its siblings", printed))), (1, ["cart", "hash", "large"]))
             self.assertEqual(self.transfer(*arguments, "--drop-siblings")[0], 0)
         self.assertEqual(self.redis.get("cart"), b"pears")
         self.node.function_load(LIBRARY)

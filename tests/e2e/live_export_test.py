@@ -5,17 +5,16 @@ import unittest
 
 from harness.cluster import SECRET, Cluster
 from harness.following import Export, Source, differences, fill, raw_client, run_all, writing
+from harness.round_trip import NEWER_SERVERS, RoundTrip
 from harness.wait import wait_until
-
-NEWER_TARGETS = [os.environ[name] for name in ("KINDRED_REDIS8", "KINDRED_VALKEY9") if name in os.environ]
 
 
 class LiveExportTest(unittest.TestCase):
-    def start(self, size, program="redis-server"):
+    def start(self, size):
         self.cluster = self.enterContext(Cluster(size, {**SECRET, "ring-partitions": 16, "request-timeout-ms": 10000}))
         self.node = self.cluster.nodes[0]
         self.client = raw_client(self.node.port)
-        self.target = Source(self.node.folder.parent, program=program)
+        self.target = Source(self.node.folder.parent)
         self.addCleanup(self.target.kill)
 
     def follow(self, *options):
@@ -23,26 +22,49 @@ class LiveExportTest(unittest.TestCase):
         self.addCleanup(tool.kill)
         return tool
 
-    def wait_for_more_writes(self):
-        total = int(self.client.get("total") or 0) + 5
-        wait_until(lambda: int(self.target.client.get("total") or 0) >= total, 60, "new writes reach the target")
+    def calls(self, command):
+        return self.target.client.info("commandstats").get(f"cmdstat_{command}", {"calls": 0})["calls"]
 
-    def test_both_sides_end_equal_under_load_with_a_node_killed(self):
-        for program in ("redis-server", *NEWER_TARGETS):
-            self.start(3, program)
-            if program == "redis-server":  # Redis 7.0 has no field TTLs.
-                self.client.execute_command(*"ACL SETUSER default -hexpire -hpexpire -hsetex -hgetex".split())
-            fill(self.node.port, 500)
-            with writing(self.cluster.ports[1], 500, 500):
-                tool = self.follow()
-                tool.expect("Caught up")
-                self.wait_for_more_writes()
-                self.cluster.nodes[2].kill()
-                self.cluster.wait_for_members(self.node, 2)
-                self.wait_for_more_writes()
-            self.assertGreater(tool.finish()["comparison"]["keys"], 400)
-            self.assertEqual(list(differences(self.target.port, self.node.port)), [])
-            self.doCleanups()
+    def test_keys_move_in_and_back_under_load_with_a_node_killed(self):
+        for program in ("redis-server", *NEWER_SERVERS):
+            with self.subTest(program), RoundTrip(2000, 500, program, {"ring-partitions": 16}) as trip:
+                trip.run()
+
+    def test_both_sides_are_compared_under_load_and_finishing_reads_only_recent_changes(self):
+        self.start(1)
+        self.client.execute_command(*"ACL SETUSER default -hexpire -hpexpire -hsetex -hgetex".split())  # Redis 7.0 lacks them.
+        fill(self.node.port, 6000)
+        with writing(self.node.port, 100, 500):
+            tool = self.follow()
+            tool.expect("Caught up")
+            self.assertGreater(self.calls("pexpiretime"), 5800)
+            tool.compare()
+        self.target.run("CONFIG RESETSTAT")
+        self.assertGreater(tool.finish()["comparison"]["keys"], 5800)
+        self.assertLess(self.calls("pexpiretime"), 3000)  # Up to 1,000 names wait, for each of two databases.
+        self.assertEqual(list(differences(self.target.port, self.node.port, (0, 3))), [])
+
+    def test_only_the_keys_that_differ_are_copied_after_lost_invalidations(self):
+        self.start(1)
+        run_all(self.client, [f"SET {number} 1" for number in range(500)] + [
+            line.format(key) for key in "st"
+            for line in ("XADD {} 1-1 f v", "XGROUP CREATE {} g 0", "XREADGROUP GROUP g c STREAMS {} >")])
+        tool = self.follow("--no-compare", "--drop-siblings")
+        tool.expect("Caught up")
+        tool.pause()
+        self.target.run("CONFIG RESETSTAT")
+        run_all(self.client, ["CLIENT KILL TYPE normal", "SET 1 2", "DEL 2", "EXPIRE 3 1000", "MOVE 4 9",
+                              "XCLAIM s g c 0 1-1", "XGROUP CREATECONSUMER t g idle"])
+        tool.resume()
+        tool.finish()
+        self.assertEqual(list(differences(self.target.port, self.node.port)), [])
+        self.assertEqual(self.calls("restore"), 5)
+
+    def test_expiring_keys_do_not_delay_the_finish(self):
+        self.start(1)
+        run_all(self.client, [f"SET {number} 1 PX {number * 100}" for number in range(1, 1000)])
+        run_all(raw_client(self.node.port, 1), [f"SET {number} 1" for number in range(1, 1000)])
+        self.assertEqual(self.follow("--finish").result()["comparison"]["differences"], [])
 
     def test_changes_that_name_no_key_and_restarts(self):
         self.start(1)

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import random
 import signal
 import threading
@@ -12,6 +13,7 @@ from harness.cluster import ctl_program
 from harness.process import Process, free_port
 from harness.wait import wait_until
 
+NEWER_SOURCES = [os.environ[name] for name in ("KINDRED_REDIS74", "KINDRED_REDIS8", "KINDRED_VALKEY9") if name in os.environ]
 DATABASES = (0, 3)
 LONG_TTL_MS = 86_400_000
 # For each type: the commands that create a key, and those of which one changes it. {o} is another key of the type.
@@ -54,12 +56,12 @@ def run_all(client, commands, atomically=False):
 class Source(Process):
     """A running Redis or Valkey."""
 
-    def __init__(self, folder, *options, program="redis-server"):
+    def __init__(self, folder, *options, program="redis-server", timeout_s=30):
         self.port = free_port()
         super().__init__("source", [program, "--port", self.port, "--bind", "127.0.0.1", "--save", "", "--repl-backlog-size", "256mb",
                                     "--repl-diskless-sync-delay", 0, *options], folder / f"source-{self.port}")
         self.start()
-        self.wait_for_log("Ready to accept connections", 30)
+        self.wait_for_log("Ready to accept connections", timeout_s)
         self.client = raw_client(self.port)
 
     def run(self, *commands):

@@ -59,6 +59,14 @@ AsyncTask::Wait AsyncTask::compute(size_t bytes, std::function<void()> job) {
   return {this};
 }
 
+AsyncTask::Wait AsyncTask::stream(std::string_view bytes) {
+  pending_ = 1;
+  call_.slot().after_compute = [this](Call& later) { complete_one(later); };
+  call_.session().push([bytes](resp::ReplyWriter& writer) { writer.raw(bytes); });
+  call_.session().wake_task_when_sent();
+  return {this};
+}
+
 KeyWait& AsyncTask::begin_wait(const KeyWait::Options& options) {
   const auto retry = [this](Call& woken, std::span<const uint32_t> keys) {
     woken_keys_.assign(keys.begin(), keys.end());

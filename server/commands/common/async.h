@@ -145,6 +145,9 @@ class AsyncTask final : public session::Task {
 
   Wait submit(std::span<const Operation> operations);
   Wait compute(size_t bytes, std::function<void()> job);
+  /// Sends `bytes` ahead of the reply, and waits until the socket has taken them. The command must
+  /// be the only one in flight.
+  Wait stream(std::string_view bytes);
   /// Makes the command blocking. On a timeout, its reply is a null array.
   KeyWait& begin_wait(const KeyWait::Options& options);
   /// Calls KeyWait::found_nothing(), and yields the keys that woke the client. If the wait ends

@@ -1,22 +1,29 @@
 #include <algorithm>
+#include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "protocol/command/errors.h"
+#include "protocol/rdb/file_writer.h"
+#include "protocol/rdb/payload.h"
 #include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
 #include "replication/colocation/migrating_page.h"
 #include "replication/ports/scan.h"
 #include "replication/types/items.h"
 #include "server/commands/common/elements.h"
+#include "server/commands/common/key_call.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
+#include "server/scripting/shared_catalog.h"
 #include "server/session/procedures/key_access.h"
 #include "server/session/procedures/script_session.h"
+#include "server/session/procedures/worker_scripts.h"
 #include "server/session/service/outcome_text.h"
 
 // Implements the commands on whole databases, such as SCAN, DBSIZE and FLUSHDB.
@@ -47,6 +54,7 @@ struct ScanOptions {
   TimeoutScope timeout = TimeoutScope::kForWaiting;
   bool of_all_databases = false;
   std::string pattern = "*";  // It only narrows the quorums. See ScanRequest::within.
+  bool wants_siblings = false;
 };
 
 /// Reads the cluster's keys page by page. The coroutines that use it keep their arguments, so that
@@ -57,6 +65,8 @@ class KeyScan {
     DatabaseId database;
     std::string name;
     uint8_t type;
+    bool has_siblings;  // See ScannedKey for this and the next field.
+    uint8_t read_quorum;
   };
 
   KeyScan(Call& call, const ScanOptions& options)
@@ -119,15 +129,17 @@ class KeyScan {
   bool has_restarted() const { return has_restarted_; }
   /// Returns the cursor from which a client can continue, or 0 after the last page.
   uint64_t cursor() const { return cursor_ == 0 ? 0 : generation_ * kCursorEnd + cursor_; }
-  /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over the keys
-  /// of other databases. Each kSkippedKeysPerCount of those count as one key, so that a small
-  /// database next to a large one can be scanned in few calls.
+  /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over dead
+  /// keys and those of other databases. Each kSkippedKeysPerCount of those count as one key, so
+  /// that a small database next to a large one can be scanned in few calls.
   uint64_t seen() const { return seen_ + skipped_ / kSkippedKeysPerCount; }
   /// Returns whether half the timeout has passed, so that another page might not finish in time.
   bool half_spent() const { return spent_ms_ >= timeout_ms_ / 2; }
 
  private:
   const colocation::KeyLayout& layout() const { return call_.hub().gateway().layout(); }
+
+  bool ignores_expiry() const { return call_.session().info().ignores_expiry; }
 
   ScanRequest page_request() {
     placement_ = layout().placement();
@@ -136,14 +148,15 @@ class KeyScan {
       has_restarted_ = true;
     }
     sent_at_ms_ = call_.service().mono_ms();
-    const uint64_t sparseness = std::min(skipped_ / (seen_ + 1), kSkippedKeysPerCount);
+    const uint64_t sparseness =
+        std::min(options_.count * skipped_ / (seen_ + 1), kSkippedKeysPerCount);
     const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
     return {.cursor = cursor_,
             .count = std::max(options_.count, static_cast<uint32_t>(sparseness)),
             .timeout_ms = static_cast<uint32_t>(
                 std::clamp<uint64_t>(left_ms + work_ms_max(), 1, timeout_ms_)),
             .within = within(),
-            .includes_dead = is_migrating()};
+            .includes_dead = is_migrating() || ignores_expiry()};
   }
 
   std::string within() const {
@@ -172,13 +185,15 @@ class KeyScan {
     for (ScannedKey& key : page.keys) {
       const DatabaseId database = database_of(key.key);
       if ((options_.of_all_databases || database == selected) &&
-          key.life == ScannedKey::Life::kLive) {
+          (key.life == ScannedKey::Life::kLive ||
+           (key.life == ScannedKey::Life::kExpired && ignores_expiry()))) {
         key.key.erase(0, key.key.size() - key_name(key.key).size());
-        keys_.push_back({database, std::move(key.key), key.type});
+        keys_.push_back(
+            {database, std::move(key.key), key.type, key.has_siblings, key.read_quorum});
       }
     }
     seen_ += keys_.size();
-    skipped_ += page.keys.size() - keys_.size();
+    skipped_ += page.keys.size() - keys_.size() + page.dead_keys;
   }
 
   /// Returns the time that one page is normally allowed to take. Only the time beyond this counts
@@ -196,13 +211,45 @@ class KeyScan {
   uint64_t sent_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
   uint64_t seen_ = 0;
-  uint64_t skipped_ = 0;  // The number of keys skipped because they are in other databases.
+  uint64_t skipped_ = 0;  // The number of skipped keys, which are dead or in other databases.
   bool has_restarted_ = false;
   std::vector<Found> keys_;
 };
 
+uint8_t number_of_database(Call& call, DatabaseId id) {
+  uint8_t number = 0;
+  while (call.hub().gateway().layout().id_of(number) != id) {
+    ++number;
+  }
+  return number;
+}
+
 bool may_see(Call& call, std::string_view name) {
   return !call.session().info().is_console || call.session().user().may_read_key(name);
+}
+
+/// Adds those of `keys` whose fields have siblings to `names`. Pages hold no fields, so each key
+/// takes a quorum read. On failure, writes an error reply and returns false.
+Async<bool> add_conflicting_keys(Call& call, std::span<const KeyScan::Found> keys,
+                                 types::ItemWriter* names) {
+  while (!keys.empty()) {
+    std::vector<Operation> reads;
+    for (const KeyScan::Found& key : keys.first(std::min(keys.size(), kLookupsInFlightMax))) {
+      reads.push_back(step_operation(call, call.session().key(key.name), check_siblings_step));
+      reads.back().quorum.r = key.read_quorum;
+    }
+    const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
+    if (any_failed(call, outcomes)) {
+      co_return false;
+    }
+    for (size_t i = 0; i < outcomes.size(); ++i) {
+      if (integer_reply(outcomes[i]) == 1) {
+        names->add(keys[i].name);
+      }
+    }
+    keys = keys.subspan(reads.size());
+  }
+  co_return true;
 }
 
 /// Implements KEYS and SCAN. `type_name` is the value of the TYPE option. An unknown type matches
@@ -213,6 +260,7 @@ Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_vie
   KeyScan scan(call, options);
   resp::GlobMatcher glob;
   types::ItemWriter names;
+  std::set<DatabaseId> listed;
   for (bool wants_more = true; wants_more;) {
     const bool is_read = co_await scan.read_page();
     if (!is_read) {
@@ -220,7 +268,9 @@ Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_vie
     }
     if (scan.has_restarted()) {
       names = types::ItemWriter();
+      listed.clear();
     }
+    std::vector<KeyScan::Found> with_fields;
     for (const KeyScan::Found& key : scan.keys()) {
       if ((type_name && type != key.type) || !may_see(call, key.name)) {
         continue;
@@ -229,11 +279,21 @@ Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_vie
       if (match == resp::GlobMatch::kTooCostly) {
         co_return call.error(resp::kGlobTooCostlyError);
       }
-      if (match == resp::GlobMatch::kYes) {
+      if (match != resp::GlobMatch::kYes) {
+        continue;
+      }
+      if (options.of_all_databases) {
+        if (listed.insert(key.database).second) {
+          names.add(std::to_string(number_of_database(call, key.database)));
+        }
+      } else if (!options.wants_siblings || key.has_siblings) {
         names.add(key.name);
+      } else if (key.type == kTypeHash || key.type == kTypeSortedSet) {
+        with_fields.push_back(key);
       }
     }
-    if (call.lacks_memory_for(names.size())) {
+    const bool is_checked = co_await add_conflicting_keys(call, with_fields, &names);
+    if (!is_checked || call.lacks_memory_for(names.size())) {
       co_return;
     }
     // After a restart, SCAN ends at once, so that the client sees a cursor of the new generation.
@@ -268,6 +328,13 @@ void run_scan(Call& call) {
       options.pattern = args.next();
     } else if (args.take("type", 1)) {
       type = args.next();
+    } else if (!options.wants_siblings && args.take("databases")) {
+      options.of_all_databases = true;
+    } else if (!options.of_all_databases && args.take("siblings")) {
+      args.require(
+          !call.session().is_internal(),
+          "ERR SIBLINGS is not allowed in a transaction or script; send the SCAN by itself");
+      options.wants_siblings = true;
     } else {
       args.fail();
     }
@@ -422,7 +489,187 @@ Async<> swap_databases(Call& call) {
   co_await change_databases(call, swap);
 }
 
+// --- REPLCONF and SYNC ---
+
+constexpr std::string_view kNoReplicationStream =
+    "ERR Kindred cannot have Redis replicas; use `kindred-ctl export --follow`, or `redis-cli "
+    "--rdb` of Redis 6.2 or later";
+
+void run_replconf(Call& call) {
+  session::ClientInfo& client = call.session().info();
+  ArgumentReader args(call, 1);
+  while (args.has_more()) {
+    if (args.take("capa", 1)) {
+      client.accepts_eof_marker |= is_word(args.next(), "eof");
+    } else if (args.take("rdb-only", 1)) {
+      client.wants_only_rdb = args.integer() != 0;
+    } else if (args.take("rdb-filter-only", 1)) {
+      client.wants_only_functions = is_word(args.next(), "functions");
+      args.require(client.wants_only_functions, "ERR the only rdb-filter-only is 'functions'");
+    } else {
+      args.require(false, kNoReplicationStream);
+    }
+  }
+  if (!args.failed()) {
+    call.reply().ok();
+  }
+}
+
+/// The part of an RDB file that has not been sent yet. A background thread may encode it.
+struct UnsentRdb {
+  struct Key {
+    uint8_t database = 0;
+    std::string name;
+    uint8_t type = 0;
+    uint64_t expire_at_ms = 0;
+    Value contents;
+  };
+
+  void encode() {
+    for (const Key& key : std::exchange(keys, {})) {
+      is_valid &=
+          file.add_key(key.database, key.name, rdb::encode_payload(key.type, key.contents.bytes()),
+                       key.expire_at_ms);
+    }
+  }
+
+  std::vector<Key> keys;
+  std::string bytes;
+  bool is_valid = true;
+  rdb::FileWriter file{[this](std::string_view more) { bytes += more; }, rdb::kVersionOfFunctions};
+};
+
+/// Sends the cluster's data as an RDB file, only as fast as the client reads it. A method that
+/// fails writes an error reply and returns false.
+class RdbStream {
+ public:
+  explicit RdbStream(Call& call) : call_(call), layout_digest_(layout().digest()) {}
+
+  Async<bool> send() {
+    std::string marker(40, '0');
+    std::ranges::generate(marker, [this] { return "0123456789abcdef"[call_.hub().random() % 16]; });
+    unsent_->bytes = "$EOF:" + marker + "\r\n" + unsent_->file.head();
+    const auto catalog = call_.hub().scripts().catalog().table();
+    for (const auto& entry : catalog->libraries) {
+      unsent_->file.add_library(entry.second->body);
+    }
+    ScanOptions options{.of_all_databases = true};
+    for (bool has_more = !call_.session().info().wants_only_functions; has_more;) {
+      KeyScan scan(call_, options);  // Each page gets the whole timeout.
+      bool is_ok = co_await scan.read_page();
+      for (std::span keys(scan.keys()); is_ok && !keys.empty();) {
+        const auto batch = keys.first(std::min(keys.size(), read_window(largest_bytes_)));
+        keys = keys.subspan(batch.size());
+        is_ok = co_await send_keys(batch);
+      }
+      if (!is_ok || !may_continue()) {
+        co_return false;
+      }
+      options.cursor = scan.cursor();
+      has_more = options.cursor != 0;
+    }
+    call_.reply().raw(unsent_->bytes + unsent_->file.tail() + marker);
+    co_return true;
+  }
+
+ private:
+  const colocation::KeyLayout& layout() const { return call_.hub().gateway().layout(); }
+
+  bool may_continue() {
+    if (!call_.session().user().may_read_all_keys_in(call_.spec(), call_.args())) {
+      call_.error("NOPERM SYNC needs permission to read all keys");
+    } else if (call_.hub().is_stopping()) {
+      call_.error(error_text::kStopping);
+    } else if (layout().digest() != layout_digest_) {
+      call_.error("TRYAGAIN SWAPDB or a key migration has moved keys during SYNC; start again");
+    } else if (!unsent_->is_valid) {
+      call_.error("ERR a key has a type that RDB files cannot hold; `kindred-ctl export` names it");
+    } else {
+      return true;
+    }
+    return false;
+  }
+
+  Async<bool> send_keys(std::span<const KeyScan::Found> keys) {
+    Outcome failed;
+    size_t bytes = 0;
+    largest_bytes_ -= largest_bytes_ / 4;
+    const std::function<void(uint32_t, Outcome&)> receive = [&](uint32_t part, Outcome& outcome) {
+      if (outcome.code != OutcomeCode::kOk) {
+        failed = std::move(outcome);
+      } else if (const Sibling* const found = found_sibling(outcome, call_.now_ms())) {
+        outcome.value.own();
+        bytes += outcome.value.size();
+        largest_bytes_ = std::max<size_t>(largest_bytes_, outcome.value.size());
+        unsent_->keys.push_back({number_of_database(call_, keys[part].database), keys[part].name,
+                                 found->type, found->expire_at_ms, outcome.value});
+      }
+    };
+    AsyncTask& task = AsyncTask::of(call_);
+    for (uint32_t i = 0; i < keys.size(); ++i) {
+      const uint8_t database = number_of_database(call_, keys[i].database);
+      task.send(contents_operation(call_, layout().client_key(database, keys[i].name)), i, receive);
+    }
+    co_await task.until_pending(0);
+    const std::function<void()> encode = [unsent = unsent_] { unsent->encode(); };
+    co_await compute(call_, bytes, encode);
+    if (call_.failed(failed) || !may_continue()) {
+      co_return false;
+    }
+    const std::string encoded = std::exchange(unsent_->bytes, {});
+    for (size_t sent = 0; sent < encoded.size(); sent += Call::kInlineBytesMax) {
+      const std::string_view piece = std::string_view(encoded).substr(sent, Call::kInlineBytesMax);
+      co_await task.stream(piece);
+    }
+    co_return true;
+  }
+
+  Call& call_;
+  const uint64_t layout_digest_;
+  const std::shared_ptr<UnsentRdb> unsent_ = std::make_shared<UnsentRdb>();
+  size_t largest_bytes_ = size_t{16} << 20;  // Estimates the largest of the next values.
+};
+
+Async<> sync_rdb(Call& call) {
+  session::Session& client = call.session();
+  if (!client.info().wants_only_rdb || !client.info().accepts_eof_marker) {
+    co_return call.error(kNoReplicationStream);
+  }
+  if (client.subscriber().is_active() || client.tracker() != nullptr) {
+    co_return call.error("ERR SYNC needs a connection without subscriptions, MONITOR or tracking");
+  }
+  client.info().no_touch = true;
+  RdbStream stream(call);
+  const bool is_complete = co_await stream.send();
+  // A client that is reading the file notices a failure only by the end of the connection.
+  client.start_close(is_complete ? ""
+                                 : client.info().describe() +
+                                       ": SYNC failed; the last line that it received says why");
+}
+
 constexpr CommandSpec kDatabasesCommands[] = {
+    {.name = "replconf",
+     .run = run_replconf,
+     .arity = -1,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale, CommandFlag::kAllowBusy},
+     .group = "server",
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Prepares the connection for SYNC.",
+     .syntax = "[CAPA capability] [RDB-ONLY flag] [RDB-FILTER-ONLY filter]"},
+    {.name = "sync",
+     .run = run_async<sync_rdb>,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 1,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoAsyncLoading,
+               CommandFlag::kNoMulti},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(N) in the size of the data",
+     .summary = "Sends the whole cluster's data to redis-cli --rdb. Replicas are refused.",
+     .audited = true},
     {.name = "keys",
      .id = CommandId::kKeys,
      .run = run_async<keys_matching>,
@@ -456,8 +703,10 @@ constexpr CommandSpec kDatabasesCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .since = "2.8.0",
      .complexity = "O(1) for each call, O(N) in the number of keys for a full iteration",
-     .summary = "Iterates over the keys of the selected database across the whole cluster.",
-     .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+     .summary = "Iterates over the keys of the selected database across the whole cluster. "
+                "SIBLINGS selects those that have concurrent versions. DATABASES instead visits "
+                "all databases, and returns the numbers of those that have keys.",
+     .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type] [SIBLINGS | DATABASES]",
      .tips = "nondeterministic_output request_policy:special response_policy:special"},
     {.name = "dbsize",
      .id = CommandId::kDbsize,

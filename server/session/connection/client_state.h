@@ -29,9 +29,14 @@ struct ClientInfo {
   bool uses_unix_socket = false;  // Both addresses are then "PATH:0".
   bool evictable = true;          // False after CLIENT NO-EVICT ON.
   bool no_touch = false;          // True after CLIENT NO-TOUCH ON.
+  bool ignores_expiry = false;    // True after CLIENT IGNORE-EXPIRY ON.
   /// True for the web console, which must not reveal the names of keys that the user may not read.
   bool is_console = false;
   bool is_sentinel = false;  // True if the client connected to sentinel-port.
+  /// What REPLCONF has requested for SYNC.
+  bool accepts_eof_marker = false;
+  bool wants_only_rdb = false;
+  bool wants_only_functions = false;
 
   /// Identifies the client in log messages.
   std::string describe() const {

@@ -14,6 +14,7 @@
 #include "protocol/rdb/file_writer.h"
 #include "protocol/rdb/payload.h"
 #include "protocol/resp/glob.h"
+#include "replication/base/text.h"
 #include "server/tools/transfer/command_sender.h"
 
 namespace kindred::transfer {
@@ -34,19 +35,18 @@ class KeyReader {
       : source_(source), selection_(selection), progress_(progress), take_(std::move(take)) {}
 
   void run() {
-    // A user who may not run DINSPECT gets NOPERM, and is then told that siblings may be missing.
-    checks_siblings_ =
-        !selection_.drops_siblings && !source_.ask({"DINSPECT", ""}).text.starts_with("ERR");
+    const bool checks_siblings = !selection_.drops_siblings && source_.has_scan_option("SIBLINGS");
+    if (!selection_.drops_siblings && !checks_siblings && is_product(source_, "kindred")) {
+      progress_.failed("the source cannot list siblings; upgrade it, or add --drop-siblings");
+    }
     for (const uint64_t database : list_databases()) {
       if (const Result<> selected = source_.select(std::to_string(database)); !selected) {
         return progress_.failed("database " + std::to_string(database), selected.error());
       }
       read_database(database);
-    }
-    if (unsearched_ != 0) {
-      progress_.status().notice("warning: " + std::to_string(unsearched_) +
-                                " hashes or sorted sets are too large to search for siblings, and "
-                                "keep only the newest version of each field");
+      if (checks_siblings) {
+        report_siblings(database);
+      }
     }
   }
 
@@ -78,6 +78,11 @@ class KeyReader {
       keys += static_cast<uint64_t>(source_.ask({"DBSIZE"}, database).integer);
     }
     progress_.start(keys);
+    // Kindred passes over all keys even to scan an empty database, so one scan rules those out.
+    if (!selection_.is_partial() && source_.has_scan_option("DATABASES")) {
+      const std::set<uint64_t> used = scan_for_databases(source_, [] { return true; });
+      databases.assign(used.begin(), used.end());
+    }
     return databases;
   }
 
@@ -101,7 +106,6 @@ class KeyReader {
       source_.connection().append({"DUMP", key});
       source_.connection().append({clock_ ? "PTTL" : "PEXPIRETIME", key});
     }
-    Commands inspections;
     for (const std::string& key : keys) {
       const client::Reply payload = source_.read();
       const client::Reply expiry = source_.read();
@@ -119,33 +123,23 @@ class KeyReader {
       const uint64_t now_ms = clock_ ? clock_->now_ms() : 0;
       const uint64_t expire_at_ms =
           expiry->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(expiry->integer);
-      if (checks_siblings_) {
-        inspections.push_back(inspect_command(key));
-      }
       take_({.name = key,
              .payload = std::move(payload->text),
              .expire_at_ms = expire_at_ms,
              .database = database});
     }
-    const Replies descriptions = source_.repeat(database, inspections);
-    for (size_t i = 0; i < inspections.size(); ++i) {
-      report_siblings(database, inspections[i][1], descriptions[i]);
-    }
   }
 
-  void report_siblings(uint64_t database, const std::string& key, const resp::Reply& description) {
-    constexpr int64_t kSearchedElementsMax = 5000;  // The limit of DINSPECT.
-    const std::string& type = field_of(description, "type").text;
-    if (description.is_error()) {
-      progress_.failed(
-          key, "the check for siblings, which --drop-siblings skips, failed: " + description.text);
-    } else if (shows_siblings(description)) {
-      progress_.failed(key, "its siblings in database " + std::to_string(database) +
-                                " were reduced to one value; resolve them, or add --drop-siblings");
-    } else if ((type == "hash" || type == "zset") &&
-               field_of(description, "elements").integer > kSearchedElementsMax) {
-      ++unsearched_;
-    }
+  void report_siblings(uint64_t database) {
+    const auto report = [&](const std::vector<std::string>& keys) {
+      for (const std::string& key : keys) {
+        progress_.failed(key,
+                         "its siblings in database " + std::to_string(database) +
+                             " were reduced to one value; resolve them, or add --drop-siblings");
+      }
+      return true;
+    };
+    source_.scan(database, report, selection_.pattern, /*refuses_repeats=*/false, "SIBLINGS");
   }
 
   RetryingClient& source_;
@@ -153,8 +147,6 @@ class KeyReader {
   Progress& progress_;
   const std::function<void(rdb::FileKey)> take_;
   std::optional<ServerClock> clock_;  // Set if the source has only PTTL, as Redis has before 7.0.
-  bool checks_siblings_ = false;
-  uint64_t unsearched_ = 0;
 };
 
 std::vector<std::string> read_libraries(RetryingClient& source, const Selection& selection,
@@ -186,9 +178,17 @@ std::vector<std::string> selected_libraries(std::vector<std::string> libraries,
 
 }  // namespace
 
-bool shows_siblings(const resp::Reply& description) {
-  return field_of(description, "versions").elements.size() > 1 ||
-         !field_of(description, "conflicts").elements.empty();
+std::set<uint64_t> scan_for_databases(RetryingClient& kindred,
+                                      const std::function<bool()>& continues) {
+  std::set<uint64_t> used;
+  const auto add = [&](const std::vector<std::string>& numbers) {
+    for (const std::string& number : numbers) {
+      used.insert(parse_number(number).value_or(0));
+    }
+    return continues();
+  };
+  kindred.scan(0, add, "*", /*refuses_repeats=*/false, "DATABASES");
+  return used;
 }
 
 bool Selection::contains(uint64_t source, std::string_view name) const {

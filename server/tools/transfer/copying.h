@@ -17,11 +17,10 @@ namespace kindred::transfer {
 /// The number of pipelined DUMP commands. It is small because the source buffers their replies.
 inline constexpr size_t kKeysAtOnce = 32;
 
-inline Command inspect_command(const std::string& key) {
-  return {"DINSPECT", key, "RANGE", "0", "0"};
-}
-/// Returns whether the reply to inspect_command() shows versions that DUMP leaves out.
-bool shows_siblings(const resp::Reply& description);
+/// Returns the databases that have keys. Unlike DBSIZE, it sees every acknowledged write.
+/// `continues` is called after each page.
+std::set<uint64_t> scan_for_databases(RetryingClient& kindred,
+                                      const std::function<bool()>& continues);
 
 /// The keys to transfer and their destination database.
 struct Selection {

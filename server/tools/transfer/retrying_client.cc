@@ -106,8 +106,21 @@ std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
   if (!status_.ok()) {
     return std::nullopt;
   }
+  if (!preamble_.empty()) {
+    connection().append({preamble_.begin(), preamble_.end()});
+  }
   for (const Command& command : commands) {
     connection().append({command.begin(), command.end()});
+  }
+  if (!preamble_.empty()) {
+    const client::Reply reply = read();
+    if (reply != nullptr && reply->is_error()) {
+      is_transient_error(reply->text) && may_retry() ? back_off(reply->text)
+                                                     : fail(preamble_, *reply);
+    }
+    if (reply == nullptr || reply->is_error()) {
+      return std::nullopt;
+    }
   }
   Replies replies;
   while (replies.size() < commands.size()) {
@@ -203,7 +216,7 @@ void RetryingClient::fail(const Command& command, const resp::Reply& reply) {
 }
 
 void RetryingClient::scan(uint64_t database, const KeyVisitor& visit, const std::string& pattern,
-                          bool refuses_repeats) {
+                          bool refuses_repeats, const std::string& option) {
   // Only Kindred's cursors hold a generation (see kScanGenerations), and those of 0.10 do not.
   // Other servers may use those bits for anything.
   const std::string version =
@@ -211,7 +224,10 @@ void RetryingClient::scan(uint64_t database, const KeyVisitor& visit, const std:
   const bool checks_generations = !version.empty() && !version.starts_with("0.10.");
   std::string cursor = "0";
   do {
-    const Command command = {"SCAN", cursor, "MATCH", pattern, "COUNT", "1000"};
+    Command command = {"SCAN", cursor, "MATCH", pattern, "COUNT", "1000"};
+    if (!option.empty()) {
+      command.push_back(option);
+    }
     const resp::Reply page = ask(command, database);
     if (page.elements.size() != 2 || page.elements[1].type != resp::ReplyType::kArray) {
       return fail(command, page);
@@ -229,6 +245,11 @@ void RetryingClient::scan(uint64_t database, const KeyVisitor& visit, const std:
       return;
     }
   } while (cursor != "0" && status_.ok());
+}
+
+bool RetryingClient::has_scan_option(const std::string& option) {
+  // This cursor is beyond all keys, so Kindred reads nothing.
+  return !ask({"SCAN", std::to_string(INT64_MAX), option}).is_error();
 }
 
 uint64_t RetryingClient::max_bulk_length() {

@@ -55,6 +55,9 @@ class RetryingClient {
       : endpoint_(std::move(endpoint)), role_(role), status_(status) {}
 
   TransferStatus& status() { return status_; }
+  /// Sends a command ahead of every pipeline, so that it also applies to each new connection. Its
+  /// refusal stops the transfer. An empty command ends this.
+  void set_preamble(Command command) { preamble_ = std::move(command); }
 
   /// Sends the commands once. Returns nullopt if the connection fails or a reply is a transient
   /// error that is to be retried, so that the outcome is unknown. Otherwise the next call uses the
@@ -84,8 +87,10 @@ class RetryingClient {
   /// Receives some key names, and returns false to end the scan.
   using KeyVisitor = std::function<bool(std::vector<std::string>)>;
   /// With `refuses_repeats`, the transfer stops if a Kindred server has to restart the scan.
+  /// `option` is a further argument of SCAN, such as SIBLINGS.
   void scan(uint64_t database, const KeyVisitor& visit, const std::string& pattern = "*",
-            bool refuses_repeats = false);
+            bool refuses_repeats = false, const std::string& option = "");
+  bool has_scan_option(const std::string& option);
   /// Returns the server's proto-max-bulk-len, or the default if it does not tell. Sending a longer
   /// argument would close the connection.
   uint64_t max_bulk_length();
@@ -100,6 +105,7 @@ class RetryingClient {
   const Role role_;
   TransferStatus& status_;
   std::optional<client::Connection> connection_;
+  Command preamble_;
   std::string database_ = "0";  // The connection's database, or empty if it is unknown.
   /// The time of the first transient error since commands were last answered.
   std::optional<std::chrono::steady_clock::time_point> failing_since_;

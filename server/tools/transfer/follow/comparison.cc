@@ -8,7 +8,6 @@
 
 #include "protocol/resp/number.h"
 #include "replication/types/hll/hyperloglog.h"
-#include "server/tools/transfer/follow/held_expiry.h"
 #include "server/tools/transfer/retrying_client.h"
 
 namespace kindred::transfer {
@@ -24,6 +23,9 @@ struct KeyRead {
   const std::string& key() const { return command[command[0] == "XINFO" ? 2 : 1]; }
   /// Returns false if the read only serves to find further reads.
   bool is_compared() const;
+  bool is_of_groups() const {
+    return command[0] == "XPENDING" || (command[0] == "XINFO" && command[1] == "GROUPS");
+  }
   /// Names the part of the key that is read, such as "the expiry time".
   std::string subject() const;
 };
@@ -150,7 +152,7 @@ bool have_same_pending_entry(const resp::Reply& a, const resp::Reply& b) {
 }
 
 bool have_same_expiry(const resp::Reply& source, const resp::Reply& target) {
-  return source.integer == released_time(target.integer) &&
+  return source.integer == target.integer &&
          std::ranges::equal(source.elements, target.elements, have_same_expiry);
 }
 
@@ -172,8 +174,7 @@ std::string KeyRead::subject() const {
   if (name.ends_with("PEXPIRETIME")) {
     return name == "PEXPIRETIME" ? "the expiry time" : "a field's expiry time";
   }
-  return name == "XPENDING" || (name == "XINFO" && command[1] == "GROUPS") ? "a consumer group"
-                                                                           : "the value";
+  return is_of_groups() ? "a consumer group" : "the value";
 }
 
 /// Returns the reads that follow from the source's reply to `read`.
@@ -200,8 +201,7 @@ std::vector<KeyRead> reads_after(const KeyRead& read, const resp::Reply& reply,
   return reads;
 }
 
-/// Returns whether two replies describe the same data. The target's expiry times must still be
-/// postponed by hold_expiry_times().
+/// Returns whether two replies describe the same data.
 /// Encodings are ignored, and so is what Redis does not replicate exactly, such as idle times.
 bool replies_agree(const KeyRead& read, const resp::Reply& source, const resp::Reply& target) {
   const std::string& name = read.command[0];
@@ -228,6 +228,8 @@ bool replies_agree(const KeyRead& read, const resp::Reply& source, const resp::R
 /// The limit for the sum of KeyRead::size in one pipeline.
 constexpr size_t kPipelineElementsMax = 512 << 10;
 constexpr int64_t kMissingKey = -2;
+/// How far the timestamps of the target's writes may be ahead of its clock.
+constexpr uint64_t kClockSkewMs = 250;
 
 /// Runs reads. Errors that a change of the key can cause are results, and others stop the import.
 Replies run_reads(RetryingClient& server, uint64_t database, const Commands& commands) {
@@ -248,12 +250,12 @@ bool supports_field_ttls(RetryingClient& server) {
 
 /// Returns whether the target's expiry time has passed according to the source's reply to TIME.
 bool is_due(const resp::Reply& expiry, const resp::Reply& time) {
-  return expiry.integer > 0 && released_time(expiry.integer) <= static_cast<int64_t>(time_ms(time));
+  return expiry.integer > 0 && expiry.integer <= static_cast<int64_t>(time_ms(time));
 }
 
 class Comparison {
  public:
-  /// `import`, unless it is null, tells which part of the target to compare.
+  /// `import` tells which part of the target to compare. It is null for an export.
   Comparison(RetryingClient& source, RetryingClient& target, ImportTarget* import,
              const CatchUp& catch_up)
       : source_(source),
@@ -263,12 +265,9 @@ class Comparison {
         status_(source.status()),
         with_field_ttls_(supports_field_ttls(source) && supports_field_ttls(target)) {}
 
-  std::optional<ComparisonResult> run(std::set<uint64_t> databases,
-                                      const std::function<void(uint64_t)>& on_progress) {
+  std::optional<ComparisonResult> run(const std::function<void(uint64_t)>& on_progress) {
     compare_libraries();
-    if (import_ != nullptr) {
-      databases = import_->checkpoint().databases;
-    }
+    std::set<uint64_t> databases = import_->checkpoint().databases;
     databases.merge(databases_in(source_.call({"INFO", "keyspace"})));
     for (const uint64_t database : databases) {
       database_ = database;
@@ -279,9 +278,25 @@ class Comparison {
       const auto find_extra = [&](const std::vector<std::string>& keys) {
         return compare_keys(missing_keys(source_, database, keys));
       };
-      import_ != nullptr ? import_->scan(database, find_extra) : target_.scan(database, find_extra);
+      import_->scan(database, find_extra);
     }
     return is_in_step_ && status_.ok() ? std::optional(result_) : std::nullopt;
+  }
+
+  std::optional<ComparisonResult> explain(const KeysByDatabase& suspects) {
+    compare_libraries();
+    for (const auto& [database, keys] : suspects) {
+      database_ = database;
+      compare_keys({keys.begin(), keys.end()});
+    }
+    return status_.ok() ? std::optional(result_) : std::nullopt;
+  }
+
+  std::vector<std::string> mismatches(uint64_t database, const std::vector<std::string>& keys) {
+    database_ = database;
+    mismatches_.emplace();
+    compare_keys(keys);
+    return {mismatches_->begin(), mismatches_->end()};
   }
 
  private:
@@ -349,13 +364,28 @@ class Comparison {
     const Replies actual = run_reads(target_, database_, compared);
     auto reply = actual.begin();
     for (size_t i = 0; i < reads.size() && continues(); ++i) {
-      if (reads[i].is_compared() && !replies_agree(reads[i], expected[i], *reply++) &&
+      if (reads[i].is_compared() && !agree(reads[i], expected[i], *reply++) &&
           !is_reported(reads[i].key())) {
+        if (mismatches_) {
+          mismatches_->insert(reads[i].key());
+          continue;
+        }
         compare_exactly(reads[i]);
       }
       std::ranges::move(reads_after(reads[i], expected[i], with_field_ttls_),
                         std::back_inserter(queue_));
     }
+  }
+
+  /// Unlike Redis's replication, an export keeps consumers and delivery counts exactly.
+  bool agree(const KeyRead& read, const resp::Reply& source, const resp::Reply& target) const {
+    const auto count = [&read](const resp::Reply& item) {
+      return (read.command[0] == "XINFO" ? field_of(item, "consumers") : element_of(item, 3))
+          .integer;
+    };
+    return replies_agree(read, source, target) &&
+           (import_ != nullptr || !read.is_of_groups() ||
+            std::ranges::equal(source.elements, target.elements, {}, count, count));
   }
 
   bool is_reported(const std::string& key) const {
@@ -365,18 +395,26 @@ class Comparison {
   }
 
   /// The source hides expired data before it replicates the deletion, which it cannot do while its
-  /// writes are paused. Such data is no difference, because the release will delete it.
+  /// writes are paused. Such data is no difference, because the target hides it too.
   void compare_exactly(const KeyRead& read) {
     const Command expiry_query = {"PEXPIRETIME", read.key()};
     const resp::Reply replies = read_in_step({read.command, expiry_query, Command{"TIME"}});
     const resp::Reply& expected = element_of(replies, 0);
     const bool is_extra = element_of(replies, 1).integer == kMissingKey;
     const resp::Reply& time = element_of(replies, 2);
-    Replies found = run_reads(target_, database_, {read.command, expiry_query});
+    Replies found = read_with_expired({read.command, expiry_query});
     resp::Reply& actual = found[0];
     const resp::Reply& expiry = found[1];
     hide_expired_fields(read, time, expected, &actual);
-    if (replies_agree(read, expected, actual) || (is_extra && is_due(expiry, time))) {
+    if (agree(read, expected, actual) || (is_extra && is_due(expiry, time))) {
+      return;
+    }
+    // A write to an expired collection moves its expiry time up to the time of that write.
+    const bool expires_later = is_extra || (read.command == expiry_query && expected.integer > 0 &&
+                                            expected.integer < expiry.integer);
+    if (import_ != nullptr && expires_later && expiry.integer > 0 &&
+        static_cast<uint64_t>(expiry.integer) <=
+            time_ms(target_.call({"TIME"}, database_)) + kClockSkewMs) {
       return;
     }
     result_.differences.push_back({database_, read.key(),
@@ -387,12 +425,25 @@ class Comparison {
                                        : read.subject() + " differs"});
   }
 
+  /// Reads from the target. In an import, a transaction also sees the data that has expired there.
+  Replies read_with_expired(Commands commands) {
+    if (import_ == nullptr) {
+      return run_reads(target_, database_, commands);
+    }
+    const size_t count = commands.size();
+    commands.insert(commands.begin(), Command{"MULTI"});
+    commands.push_back({"EXEC"});
+    Replies replies = std::move(target_.require(database_, commands).back().elements);
+    replies.resize(count);
+    return replies;
+  }
+
   void hide_expired_fields(const KeyRead& read, const resp::Reply& time,
                            const resp::Reply& expected, resp::Reply* actual) {
     if (!with_field_ttls_ || (read.command[0] != "HMGET" && read.command[0] != "HPEXPIRETIME")) {
       return;
     }
-    const Replies times = run_reads(target_, database_, {field_expiry_query(read)});
+    const Replies times = read_with_expired({field_expiry_query(read)});
     for (size_t i = 0; i < actual->elements.size(); ++i) {
       const resp::Reply& field = element_of(expected, i);
       if ((field.is_null() || field.integer == kMissingKey) &&
@@ -412,21 +463,29 @@ class Comparison {
   uint64_t database_ = 0;
   std::deque<KeyRead> queue_;
   ComparisonResult result_;
+  std::optional<std::set<std::string>> mismatches_;  // If set, they get no second look.
 };
+
+const CatchUp kWithoutStream = [](const StreamPosition&) { return true; };
 
 }  // namespace
 
 std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTarget& target,
                                                 const CatchUp& catch_up,
                                                 const std::function<void(uint64_t)>& on_progress) {
-  return Comparison(source, target.server(), &target, catch_up).run({}, on_progress);
+  return Comparison(source, target.server(), &target, catch_up).run(on_progress);
 }
 
-std::optional<ComparisonResult> compare_idle_servers(
-    RetryingClient& source, RetryingClient& target, const std::set<uint64_t>& databases,
-    const std::function<void(uint64_t)>& on_progress) {
-  const CatchUp stay = [](const StreamPosition&) { return true; };
-  return Comparison(source, target, nullptr, stay).run(databases, on_progress);
+std::vector<std::string> differing_keys(RetryingClient& source, RetryingClient& target,
+                                        uint64_t database, const std::vector<std::string>& keys) {
+  return keys.empty()
+             ? keys
+             : Comparison(source, target, nullptr, kWithoutStream).mismatches(database, keys);
+}
+
+std::optional<ComparisonResult> explain_differences(RetryingClient& source, RetryingClient& target,
+                                                    const KeysByDatabase& keys) {
+  return Comparison(source, target, nullptr, kWithoutStream).explain(keys);
 }
 
 std::vector<std::string> missing_keys(RetryingClient& server, uint64_t database,

@@ -2,7 +2,9 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -33,10 +35,14 @@ std::optional<ComparisonResult> compare_servers(RetryingClient& source, ImportTa
                                                 const CatchUp& catch_up,
                                                 const std::function<void(uint64_t)>& on_progress);
 
-/// Compares two servers that receive no writes.
-std::optional<ComparisonResult> compare_idle_servers(
-    RetryingClient& source, RetryingClient& target, const std::set<uint64_t>& databases,
-    const std::function<void(uint64_t)>& on_progress);
+/// Returns those of the keys that differ, which they may do only because they are being written.
+std::vector<std::string> differing_keys(RetryingClient& source, RetryingClient& target,
+                                        uint64_t database, const std::vector<std::string>& keys);
+
+using KeysByDatabase = std::map<uint64_t, std::set<std::string>>;
+/// Compares the function libraries and some keys that receive no writes.
+std::optional<ComparisonResult> explain_differences(RetryingClient& source, RetryingClient& target,
+                                                    const KeysByDatabase& keys);
 
 /// Returns those of the keys that the server does not have.
 std::vector<std::string> missing_keys(RetryingClient& server, uint64_t database,
