@@ -29,7 +29,7 @@ groups:
           summary: "Members of {{ $labels.job }} are down."
           description: >-
             Another failure may make keys unavailable. `kindred-ctl status` names the members. Restart them,
-            or replace them with `RING REPLACE`.
+            or run `kindred-ctl replace OLD NEW`.
 
       - alert: KindredPartitionsUnavailable
         expr: max by (job) (kindred_partitions_unavailable) > 0
@@ -81,7 +81,7 @@ groups:
         annotations:
           summary: "The 99th percentile of latency on {{ $labels.instance }} is above 250 ms."
           description: >-
-            Blocking and administrative commands are not counted. Check `RING SLOWLOG`, `RING BIGKEYS` and
+            Blocking and administrative commands are not counted. Check `RING SLOWLOG`, `kindred-ctl top large` and
             the disks.
 
       - alert: KindredConnectionsNearLimit
@@ -99,19 +99,19 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} refuses writes."
+          summary: "The disk of {{ $labels.instance }} is full or refuses writes."
           description: >-
-            Its replicas do not count towards write quorums. `INFO persistence` shows the error. Free space,
+            Its replicas cannot store more data. `INFO persistence` shows the error. Free space,
             or replace the disk.
 
       - alert: KindredDiskAlmostFull
-        expr: kindred_disk_free_bytes / kindred_disk_total_bytes < 0.1
+        expr: (kindred_disk_free_bytes - kindred_disk_reserve_bytes) / kindred_disk_total_bytes < 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is more than 90 % full."
+          summary: "The disk of {{ $labels.instance }} has less than 10 % left for data."
           description: >-
-            The node stops storing writes when the disk is full. Free space, enlarge the disk or add nodes.
+            Commands that add data fail once the disks are full. Delete keys, enlarge the disk or add nodes.
 
       - alert: KindredDataCorruption
         expr: |
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds writes that it cannot deliver."
           description: >-
-            Some replicas are out of date. `RING HINTS` on this node names them. Restart or replace those
+            Some replicas are out of date. `kindred-ctl status` names them. Restart or replace those
             nodes.
 
       - alert: KindredDatacenterUnreachable
@@ -143,7 +143,7 @@ groups:
           description: >-
             Requests with local quorums continue, but atomic commands need a majority of all replicas. Check
             the WAN, and run `kindred-ctl status` on both sides. Only if the data centre is lost for good, run
-            `RING REMOVE DATACENTER {{ $labels.peer_datacenter }} FORCE`.
+            `kindred-ctl remove --datacenter {{ $labels.peer_datacenter }} --force`.
 
       - alert: KindredDatacenterLagging
         expr: max by (job, peer_datacenter) (kindred_datacenter_lag_seconds) > 60
@@ -212,7 +212,7 @@ groups:
           summary: "A backup that {{ $labels.instance }} began has failed."
           description: >-
             A restore would lose more recent writes. The node's log gives the reason. Correct it, and run
-            `RING BACKUP`.
+            `kindred-ctl backup`.
 
       - alert: KindredBackupTooOld
         expr: min by (job) (kindred_backup_last_success_age_seconds >= 0) > 26 * 3600
@@ -221,4 +221,4 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.job }} is more than 26 hours old."
           description: >-
-            A restore would lose all later writes. Run `RING BACKUP`, and check the backup schedule.
+            A restore would lose all later writes. Run `kindred-ctl backup`, and check the backup schedule.

@@ -47,7 +47,8 @@ struct MembershipConfig {
   uint64_t survey_id_seed = 0;  // It must be different each time the process starts.
 };
 
-enum class LogLevel : uint8_t { kNotice, kWarning };
+/// A detail is a notice that the cluster's history of events omits.
+enum class LogLevel : uint8_t { kDetail, kNotice, kWarning };
 
 /// The answer of a shard that does not know its highest write timestamp yet, because one of its log
 /// groups must first elect a leader. It is greater than every real timestamp.

@@ -37,6 +37,9 @@ struct ScannedKey {
   uint8_t type = 0;
   Life life = Life::kLive;
   uint64_t bytes = 0;  // The size of the key's data, if the scanning node is one of its replicas.
+  /// Whether the key as a whole has concurrent versions. Those of its fields do not count.
+  bool has_siblings = false;
+  uint8_t read_quorum = 1;  // A read of this many replicas overlaps the key's acknowledged writes.
 };
 
 /// One page of a SCAN, from a single partition. The caller continues from `cursor`.
@@ -47,6 +50,7 @@ struct ScanPage {
   uint8_t seen = 0;
   uint64_t cursor = 0;
   std::vector<ScannedKey> keys;
+  uint32_t dead_keys = 0;  // The number of deleted and expired keys that were left out.
   uint64_t placement = 0;  // The ClusterConfig::placement() under which the page was read.
 };
 

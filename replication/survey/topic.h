@@ -20,11 +20,13 @@ enum class Topic : uint8_t {
   kEpoch,       // The confirmation of ACL changes and of cluster-wide directives
   kWorkers,     // PUBLISH and the other kinds of notifications::PollQuery
 
-  // The remaining topics get no answers.
+  // The next four topics get no answers.
   kCondition,   // A node's health and memory pressure
   kLastBackup,  // The time of the last backup
   kCatalog,     // Loaded scripts and libraries
   kChanges,     // Keyspace events and cache invalidations
+
+  kEvents,  // RING EVENTS
 };
 
 /// Returns whether the topic carries messages for clients. Such requests are sent exactly when they

@@ -1,6 +1,8 @@
 #include "replication/types/key.h"
 
 #include <algorithm>
+#include <functional>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -25,6 +27,10 @@ Key::Key(StagedKey* staged, const Operation& write, const StagingContext& contex
       staged_(staged),
       operation_(&write),
       context_(&context) {}
+
+uint64_t Key::clock_ms() const {
+  return context_ != nullptr ? context_->clock_ms() : now_ms_;
+}
 
 void Key::run(Interpreter interpreter, std::string_view command, Outcome* outcome) {
   KINDRED_ASSERT(interpreter != nullptr, "A node that is sent commands has an interpreter.");
@@ -134,6 +140,48 @@ uint64_t Key::stored_bytes() {
          : chunks_ != nullptr ? chunks_->size()
          : all_ != nullptr    ? all_->value_bytes()
                               : value_bytes(*state_);
+}
+
+std::vector<FieldConflict> find_field_conflicts(const State& stored, uint8_t type,
+                                                uint64_t now_ms) {
+  const State state = with_counters_resolved(stored, now_ms);
+  std::map<std::string_view, std::vector<std::string_view>> fields;
+  const ExpiryTimes expiry_times(state);
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type == type && expiry_times.is_alive(sibling, now_ms)) {
+      const Element element = element_of(sibling);
+      fields[element.name].push_back(element.value);
+    }
+  }
+  std::vector<FieldConflict> conflicts;
+  for (const auto& [field, values] : fields) {
+    if (std::ranges::adjacent_find(values, std::not_equal_to()) != values.end()) {
+      conflicts.push_back({std::string(field), values.size()});
+    }
+  }
+  return conflicts;
+}
+
+bool Key::has_field_conflicts() {
+  if (shown() == nullptr || (shown_->type != kTypeHash && shown_->type != kTypeSortedSet)) {
+    return false;
+  }
+  const DataType& type = data_type(shown_->type);
+  if (all_ == nullptr) {
+    return !find_field_conflicts(*state_, type.tag(), now_ms_).empty();
+  }
+  bool is_found = false;
+  if (!all_->has_no_hidden_versions()) {
+    std::string previous;
+    all_->primary().visit(0, [&](const Sibling& element) {
+      if (const std::string key = type.primary_key(element); std::exchange(previous, key) == key) {
+        const std::string_view name[] = {type.decode(element).name};
+        is_found = !find_field_conflicts(all_->part_with(name), type.tag(), now_ms_).empty();
+      }
+      return !is_found;
+    });
+  }
+  return is_found;
 }
 
 bool Key::write(uint8_t type, EditElements edit, bool replaces) {

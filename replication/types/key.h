@@ -3,7 +3,9 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "replication/base/function_ref.h"
 #include "replication/pages/page_access.h"
@@ -53,6 +55,8 @@ class Key {
   void run(Interpreter interpreter, std::string_view command, Outcome* outcome);
 
   uint64_t now_ms() const { return now_ms_; }
+  /// Returns the time that a write records. See StagingContext::clock_ms().
+  uint64_t clock_ms() const;
   uint64_t memory_bytes_max() const { return memory_bytes_max_; }
   /// Returns the versions that the client of a DPUT or DDEL has seen.
   const ClientContext& client_context() const;
@@ -72,6 +76,9 @@ class Key {
   std::optional<StringSource> string();
   /// Returns the total size of the key's stored versions.
   uint64_t stored_bytes();
+  /// Returns whether find_field_conflicts() would find any. It reads a paged collection only if
+  /// that stores several entries for some name.
+  bool has_field_conflicts();
 
   /// Applies an edit after checking the type, and returns whether it changed the key.
   /// With `replaces`, the edit starts from an empty collection whatever the key holds.
@@ -96,6 +103,16 @@ class Key {
   std::optional<pages::WorkScope> after_write_;
   Outcome result_;
 };
+
+/// A field or member whose concurrent versions have different values.
+struct FieldConflict {
+  std::string field;
+  size_t versions = 0;
+};
+
+/// Returns the conflicts among the live elements of the given type, sorted by name.
+[[nodiscard]] std::vector<FieldConflict> find_field_conflicts(const State& stored, uint8_t type,
+                                                              uint64_t now_ms);
 
 // These read or replace the whole value of a key of any type.
 

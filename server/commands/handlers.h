@@ -33,6 +33,8 @@ void run_sentinel_port_role(Call& call);
 // RING subcommands.
 void run_ring_backup(Call& call);
 void run_ring_bigkeys(Call& call);
+void run_ring_events(Call& call);
+void run_ring_log(Call& call);
 void run_ring_hotkeys(Call& call);
 void run_ring_hotpartitions(Call& call);
 void run_ring_report(Call& call);

@@ -6,12 +6,14 @@
 #include <spdlog/sinks/stdout_sinks.h>
 #include <unistd.h>
 
+#include <boost/algorithm/string/split.hpp>
 #include <boost/locale/utf.hpp>
 #include <cstdio>
 #include <ctime>
 #include <nlohmann/json.hpp>
 
 #include "replication/base/text.h"
+#include "server/config/directives.h"
 #include "server/io/loop.h"
 
 namespace kindred::logging {
@@ -85,6 +87,29 @@ ssize_t write_json_error(void* stream, const char* bytes, size_t size) {
                                                                        : static_cast<ssize_t>(size);
 }
 
+/// Removes the arguments of an audited command that could hold code or a misplaced secret.
+std::string shareable_command(std::string_view command) {
+  std::vector<std::string> words;
+  boost::algorithm::split(words, command, [](char byte) { return byte == ' '; });
+  if (words.size() <= 2 || words[0] == "RING" || words[0] == "KEYSPACE" || words[0] == "SWAPDB") {
+    return std::string(command);
+  }
+  std::string shown = words[0] + " " + words[1];
+  size_t next = 2;
+  for (; words[0] == "CONFIG" && next + 1 < words.size(); next += 2) {
+    const config::Directive* directive = config::find_directive(words[next]);
+    if (directive == nullptr) {
+      break;
+    }
+    shown += " " + words[next];
+    if (directive->value.print == nullptr || words[next + 1].starts_with('"')) {
+      break;
+    }
+    shown += " " + words[next + 1];  // The caller has redacted the passwords.
+  }
+  return next < words.size() ? shown + " ..." : shown;
+}
+
 }  // namespace
 
 Result<> Log::open() {
@@ -124,6 +149,41 @@ void Log::write(config::LogVerbosity level, std::string_view text) {
   }
 }
 
+void Log::keep(report::LogMessage kind, std::string_view text) {
+  constexpr size_t kKeptBytesMax = 1024;
+  kind.time_ms = io::Loop::unix_ms();
+  kind.text = text_line(config::LogVerbosity::kNotice, text.substr(0, kKeptBytesMax)).substr(2);
+  const std::lock_guard lock(mutex_);
+  // Of a message that keeps repeating, the first and the last are enough.
+  if (recent_.size() > 1 && recent_.back().text == kind.text &&
+      recent_[recent_.size() - 2].text == kind.text) {
+    recent_.pop_back();
+  } else if (recent_.size() == report::kRecentMessagesMax) {
+    recent_.pop_front();
+  }
+  recent_.push_back(std::move(kind));
+}
+
+std::vector<report::LogMessage> Log::recent() {
+  const std::lock_guard lock(mutex_);
+  return {recent_.begin(), recent_.end()};
+}
+
+void Log::notice(std::string_view text) {
+  keep({}, text);
+  write(config::LogVerbosity::kNotice, text);
+}
+
+void Log::detail(std::string_view text) {
+  keep({.is_event = false}, text);
+  write(config::LogVerbosity::kNotice, text);
+}
+
+void Log::warning(std::string_view text) {
+  keep({.is_warning = true}, text);
+  write(config::LogVerbosity::kWarning, text);
+}
+
 void Log::write_limited(config::LogVerbosity level, std::string_view text) {
   if (level < level_.load()) {
     return;
@@ -140,6 +200,7 @@ void Log::write_limited(config::LogVerbosity level, std::string_view text) {
 
 void Log::audit(std::string_view user, std::string_view address, uint8_t database,
                 std::string_view command) {
+  keep({}, fmt::format("User {} requested {}", user, shareable_command(command)));
   const std::string text =
       fmt::format("Audit: user={} addr={} db={} requested {}", user, address, database, command);
   append(is_json_ ? json_line("notice", text,

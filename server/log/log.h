@@ -2,15 +2,18 @@
 
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "replication/base/result.h"
 #include "server/access/rate_meter.h"
 #include "server/config/config.h"
+#include "server/report/events.h"
 
 namespace spdlog {
 class logger;
@@ -34,10 +37,14 @@ class Log {
   void reopen();
   void set_level(config::LogVerbosity level) { level_ = level; }
 
+  /// Writes a message without keeping it for recent(), so it may contain text from clients.
   void write(config::LogVerbosity level, std::string_view text);
   void debug(std::string_view text) { write(config::LogVerbosity::kDebug, text); }
-  void notice(std::string_view text) { write(config::LogVerbosity::kNotice, text); }
-  void warning(std::string_view text) { write(config::LogVerbosity::kWarning, text); }
+  /// These also keep the message for recent(), whatever the log level is. It must contain no
+  /// secrets or values. A detail is a notice that the cluster's history omits.
+  void notice(std::string_view text);
+  void detail(std::string_view text);
+  void warning(std::string_view text);
   /// Writes a message that clients can cause at will. So that they cannot fill the disk, messages
   /// beyond 1,000 or 128 KB a second are replaced by one warning.
   void write_limited(config::LogVerbosity level, std::string_view text);
@@ -45,7 +52,11 @@ class Log {
   void audit(std::string_view user, std::string_view address, uint8_t database,
              std::string_view command);
 
+  /// Returns the latest messages, oldest first.
+  std::vector<report::LogMessage> recent();
+
  private:
+  void keep(report::LogMessage kind, std::string_view text);
   void append(std::string_view line);
 
   std::atomic<config::LogVerbosity> level_;
@@ -53,7 +64,8 @@ class Log {
   const bool is_json_;
   access::RateMeter limited_messages_;
   access::RateMeter limit_warnings_;
-  std::mutex mutex_;  // Guards `logger_`.
+  std::mutex mutex_;  // Guards the following members.
+  std::deque<report::LogMessage> recent_;
   std::shared_ptr<spdlog::logger> logger_;
 };
 

@@ -109,11 +109,13 @@ void AdminPort::render_in_background(std::function<admin::HttpResponse()> render
 }
 
 void AdminPort::log_login(const admin::HttpRequest& request, const std::string& user) {
-  context_.log.notice("Console login: " + login_text(request, user));
+  context_.log.detail("Console login: " + login_text(request, user));
 }
 
 void AdminPort::log_failed_login(const admin::HttpRequest& request, const std::string& user) {
-  context_.log.warning("Failed login on the admin port: " + login_text(request, user));
+  // The name could be a password that was typed into the wrong field.
+  context_.log.write(config::LogVerbosity::kWarning,
+                     "Failed login on the admin port: " + login_text(request, user));
   // Client libraries expect each entry of ACL LOG to describe a complete session.
   session::SessionHub& hub = context_.workers.main().hub();
   context_.workers.main().state().refresh_now();

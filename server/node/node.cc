@@ -104,6 +104,7 @@ int Node::run() {
   // Close the peer links before the engine, so that other nodes stop forwarding requests here. Such
   // requests would get no answer, and their clients could not tell whether they had taken effect.
   channel_.close();
+  disk_.stop();
   workers_.close();
   save_trees();
   backups_->stop();
@@ -176,11 +177,13 @@ void Node::make_components() {
 
 void Node::make_workers() {
   shared_.sessions.audit = std::bind_front(&logging::Log::audit, &log_);
+  shared_.sessions.recent_log = [this] { return log_.recent(); };
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
   const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
-      membership_,   health_, *backups_,       *cluster_reporter_, keyspaces_, notifications_,
-      *checkpoints_, users_,  runtime_config_, *status_,           *catalog_,  [this] { stop(); }};
+      membership_,       health_,       disk_,  *backups_,       *cluster_reporter_, keyspaces_,
+      notifications_,    *checkpoints_, users_, runtime_config_, *status_,           *catalog_,
+      [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
     log_.write_limited(static_cast<config::LogVerbosity>(level), text);
   };
@@ -231,7 +234,7 @@ void Node::write_pidfile() {
 void Node::run_startup_scan(worker::Worker& worker) {
   const storage::Inventory inventory =
       worker.take_inventory(storage_.shutdown_marker(), [this](uint64_t records) {
-        log_.notice("Checked " + std::to_string(records) + " stored records so far");
+        log_.detail("Checked " + std::to_string(records) + " stored records so far");
       });
   if (storage_.salvaged_ranges_lost() != 0) {
     // A salvaged collection may lack pages, which a bootstrap does not notice.
@@ -263,6 +266,7 @@ void Node::finish_startup_scan(const storage::Inventory& inventory) {
     // Make `membership_` call membership_stepped(), which checks whether the node can now serve
     // clients.
     membership_.replicas_changed();
+    disk_.start();
     dispatcher_->open_for_data();
   }
 }
@@ -274,11 +278,11 @@ void Node::announce_when_ready() {
   const bool all_up = membership_.state().members_up() == channel_.cluster_config()->members.size();
   if (all_up || io::Loop::mono_us() > startup_scan_done_us_ + kReadyWaitUsMax) {
     ready_timer_.stop();
-    log_.notice("Node " + membership_.state().record().name + " sees " +
+    log_.detail("Node " + membership_.state().record().name + " sees " +
                 std::to_string(membership_.state().members_up()) + " of " +
                 std::to_string(channel_.cluster_config()->members.size()) +
                 " members, itself included");
-    log_.notice("Ready to accept connections " + client_endpoints(*config_));
+    log_.detail("Ready to accept connections " + client_endpoints(*config_));
     notify_manager("READY=1");
     notify_upstart();
     detach_daemon();

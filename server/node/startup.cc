@@ -41,7 +41,7 @@ Result<> fit_to_limits(config::Config& config, logging::Log& log) {
     log.warning(budget +
                 ", which exceeds the available memory; lower memory-budget or raise the limit");
   } else {
-    log.notice(budget);
+    log.detail(budget);
   }
   const config::ClientCapacity capacity = config::reserve_descriptors(config);
   if (capacity.maxclients == 0) {

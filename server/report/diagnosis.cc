@@ -1,6 +1,7 @@
 #include "server/report/diagnosis.h"
 
 #include <fmt/core.h>
+#include <cctype>
 #include <map>
 #include <set>
 
@@ -41,7 +42,7 @@ bool refuses_writes(const NodeSummary& node) {
 }
 
 bool has_full_disk(const NodeSummary& node) {
-  return refuses_writes(node) && node.report->is_disk_full;
+  return node.report != nullptr && node.report->is_disk_full;
 }
 
 bool has_failed_disk(const NodeSummary& node) {
@@ -50,9 +51,10 @@ bool has_failed_disk(const NodeSummary& node) {
 
 // A small node on a large shared disk is in no danger while it could store all its data again.
 bool is_low_on_disk(const NodeSummary& node) {
-  return node.report != nullptr && !refuses_writes(node) &&
-         node.report->disk_free_bytes < std::min(node.report->disk_total_bytes / 10,
-                                                 node.report->data_bytes + kSpareDiskBytes);
+  return node.report != nullptr && !refuses_writes(node) && !has_full_disk(node) &&
+         node.report->disk_free_bytes <
+             node.report->disk_reserve_bytes + std::min(node.report->disk_total_bytes / 10,
+                                                        node.report->data_bytes + kSpareDiskBytes);
 }
 
 bool is_low_on_memory(const NodeSummary& node) {
@@ -137,17 +139,18 @@ constexpr NodeRule kNodeRules[] = {
      .plural_verb = "have",
      .condition = "stored data that could not be read and verified",
      .effect = "Some keys have fewer good copies, and requests for them may fail.",
-     .remedy = "Read the node's log, and check the disk. Replace it, or run `RING REPAIR` once it "
-               "works again."},
+     .remedy = "Read the node's log, and check the disk. Replace it, or run `kindred-ctl repair` "
+               "once it works again."},
     {.code = "disk-full",
      .severity = Severity::kWarning,
      .applies = has_full_disk,
      .singular_verb = "has",
      .plural_verb = "have",
      .condition = "run out of disk space",
-     .effect = "Such a node still serves reads, but does not count towards write quorums.",
-     .remedy = "Enlarge the disk, or delete old backups and other files. The node then recovers by "
-               "itself."},
+     .effect = "Such a node serves reads and deletions. It stops counting towards write quorums if "
+               "the other nodes suffice.",
+     .remedy = "Delete keys or old backups, enlarge the disk, or add nodes. The node then recovers "
+               "by itself, or at once with `kindred-ctl compact`."},
     {.code = "disk-failed",
      .severity = Severity::kWarning,
      .applies = has_failed_disk,
@@ -162,8 +165,9 @@ constexpr NodeRule kNodeRules[] = {
      .applies = is_low_on_disk,
      .singular_verb = "has",
      .plural_verb = "have",
-     .condition = "less than 10% of the disk free",
-     .effect = "Clients are not affected yet, but a node with a full disk refuses writes.",
+     .condition = "less than 10% of the disk left for data",
+     .effect =
+         "Clients are not affected yet, but commands that add data fail once the disks are full.",
      .remedy = "Enlarge the disk, delete old backups or keys, or add nodes."},
     {.code = "memory-high",
      .severity = Severity::kWarning,
@@ -191,7 +195,7 @@ constexpr NodeRule kNodeRules[] = {
      .condition = "the tombstones of evicted keys, because a member is unreachable",
      .effect = "Storage grows with every eviction, beyond `maxmemory`. `INFO versions` counts the "
                "tombstones.",
-     .remedy = "Start the missing node, or remove it with `RING REMOVE` if it will not return."},
+     .remedy = "Start the missing node, or run `kindred-ctl remove NODE` if it will not return."},
     {.code = "clients-high",
      .severity = Severity::kWarning,
      .applies = is_near_maxclients,
@@ -226,7 +230,7 @@ constexpr NodeRule kNodeRules[] = {
      .condition = "yet to receive hints that are over ten minutes old",
      .effect = "Until the hints arrive, their writes are on fewer primaries than configured.",
      .remedy = "This is normal after a long outage. If the number of hints does not fall, check "
-               "the node's disk and `hint-rate`, and run `RING REPAIR` on it."},
+               "the node's disk and `hint-rate`, and run `kindred-ctl repair`."},
     {.code = "node-bootstrapping",
      .severity = Severity::kWarning,
      .applies = is_in_state<NodeState::kBootstrapping>,
@@ -258,7 +262,8 @@ constexpr NodeRule kNodeRules[] = {
      .plural_verb = "are",
      .condition = "draining for a restart",
      .effect = "Other nodes coordinate the requests.",
-     .remedy = "Restart the node once `RING DRAIN` has returned, or run `RING UNDRAIN` on it."},
+     .remedy = "Restart the node once `kindred-ctl drain NODE` has returned, or run `kindred-ctl "
+               "drain NODE --undo`."},
 };
 
 Finding check_nodes(const ClusterReport& report, const NodeRule& rule) {
@@ -329,10 +334,11 @@ Finding check_partitions(const ClusterReport& report) {
                 "mergeable writes continue in each data centre that has a local quorum."
               : "Redis commands on their keys fail with NOREPLICAS or NOQUORUM. DGET, DPUT and "
                 "sloppy keys work where fallback nodes stand in, but may return old values.",
-      .remedy = causes.empty()
-                    ? "Add nodes, or review N, R and W in `RING STATUS` and `KEYSPACE LIST`."
-                    : fmt::format("Return {} to service, and do not stop any other node.",
-                                  list_text(causes)),
+      .remedy =
+          causes.empty()
+              ? "Add nodes, or review N, R and W in `kindred-ctl ring` and `kindred-ctl keyspace`."
+              : fmt::format("Return {} to service, and do not stop any other node.",
+                            list_text(causes)),
       .nodes = causes};
 }
 
@@ -351,8 +357,7 @@ Finding check_down_nodes(const ClusterReport& report) {
                                    is_one ? "it" : "them", is_one ? "it is" : "they are");
   if (report.observed().why_no_majority.empty()) {
     remedy += fmt::format(
-        " If {0} is lost for good, run `RING REPLACE {1} HOST:PEERPORT NOW` or `RING REMOVE {1} "
-        "NOW`.",
+        " If {0} is lost for good, run `kindred-ctl replace {1} NEW` or `kindred-ctl remove {1}`.",
         is_one ? "it" : "one", is_one ? down.front() : "NODE");
   } else {
     remedy = majority_remedy(report);
@@ -398,8 +403,10 @@ Finding check_down_sites(const ClusterReport& report) {
           "Requests with local quorums continue, and their writes are delivered later. Atomic "
           "commands and global quorums fail unless a majority of the replicas remains.",
       .remedy = fmt::format("Check the WAN, and whether the nodes there are running. Only if they "
-                            "are lost for good, run `RING REMOVE DATACENTER {} FORCE`.",
-                            down.size() == 1 ? down.front() : "NAME"),
+                            "are lost for good, run `{}`.",
+                            down.size() == 1
+                                ? "kindred-ctl remove --datacenter " + down.front() + " --force"
+                                : "RING REMOVE DATACENTER NAME ... FORCE"),
       .nodes = names_where(report, [&](const NodeSummary& node) {
         return std::ranges::count(down, node.member->datacenter) != 0;
       })};
@@ -434,6 +441,21 @@ Finding check_majority(const ClusterReport& report) {
       .effect = "FLUSHALL and changes to the ring, users and keyspaces fail with NOMAJORITY.",
       .remedy = majority_remedy(report),
       .nodes = names_where(report, is_in_state<NodeState::kDown>)};
+}
+
+Finding check_room(const ClusterReport& report) {
+  const auto refuses = [](const NodeSummary& node) {
+    return node.report != nullptr && node.report->are_disks_full;
+  };
+  if (std::ranges::none_of(report.nodes(), refuses)) {
+    return std::nullopt;
+  }
+  return Problem{.code = "no-room",
+                 .severity = Severity::kCritical,
+                 .title = "Commands that add data fail with OOM.",
+                 .effect = "Reads, deletions and flushes still work.",
+                 .remedy = "Make room on the full disks.",
+                 .nodes = names_where(report, has_full_disk)};
 }
 
 Finding check_replacements(const ClusterReport& report) {
@@ -497,7 +519,7 @@ Finding check_failures(const ClusterReport& report) {
                  .effect = "Clients receive errors such as NOQUORUM, NOREPLICAS and TRYAGAIN.",
                  .remedy =
                      "Resolve any other problems first. `INFO errorstats` counts the errors by "
-                     "kind, and `RING HOTKEYS` and `RING SLOWLOG` show causes of overload.",
+                     "kind, and `kindred-ctl top` and `RING SLOWLOG` show causes of overload.",
                  .nodes = names_where(report, [](const NodeSummary& node) {
                    return node.report != nullptr && node.report->load.traffic.failures != 0;
                  })};
@@ -604,7 +626,7 @@ Finding check_backup_error(const ClusterReport& report) {
       .severity = Severity::kWarning,
       .title = "The last backup failed.",
       .effect = "Clients are not affected, but recent writes are in no backup.",
-      .remedy = fmt::format("Correct the cause and run `RING BACKUP`. The error was: {}.",
+      .remedy = fmt::format("Correct the cause and run `kindred-ctl backup`. The error was: {}.",
                             report.backup().error)};
 }
 
@@ -616,7 +638,7 @@ Finding check_partial_backup(const ClusterReport& report) {
                  .severity = Severity::kWarning,
                  .title = "The last backup is partial.",
                  .effect = "It lacks the writes that only the unreachable nodes held.",
-                 .remedy = "Run `RING BACKUP` once they are up again."};
+                 .remedy = "Run `kindred-ctl backup` once they are up again."};
 }
 
 Finding check_settings(const ClusterReport& report) {
@@ -633,7 +655,7 @@ Finding check_settings(const ClusterReport& report) {
     return std::nullopt;
   }
   Names directives;
-  std::string remedy = "Give all nodes the same values.";
+  std::string remedy = "Give all nodes the same values. For a quorum, one `CONFIG SET` does that.";
   for (const auto& [directive, values] : nodes_by_value) {
     directives.push_back(directive);
     for (const auto& [value, names] : values) {
@@ -692,8 +714,27 @@ Finding check_backup_age(const ClusterReport& report) {
                      : "No scheduled backup has succeeded yet.",
       .effect =
           "Clients are not affected, but a restore would lose more than `backup-interval` allows.",
-      .remedy = report.backup().is_running ? "Wait for the backup that is running."
-                                           : "Run `RING BACKUP`, which reports why it fails."};
+      .remedy = report.backup().is_running
+                    ? "Wait for the backup that is running."
+                    : "Run `kindred-ctl backup`, which reports why it fails."};
+}
+
+Finding check_import(const ClusterReport& report) {
+  const std::string_view source = report.cluster().unfinished_import();
+  if (source.empty()) {
+    return std::nullopt;
+  }
+  return Problem{
+      .code = "import-unfinished",
+      .severity = Severity::kWarning,
+      .title = fmt::format("The import from {} is unfinished.", source),
+      .effect =
+          "The imported data may be incomplete or out of date. Keys expire on time, but their "
+          "storage is not freed until the import ends.",
+      .remedy =
+          fmt::format("Complete it with `kindred-ctl import --follow {0} --finish`, or give it "
+                      "up with `kindred-ctl import --follow {0} --detach`.",
+                      source)};
 }
 
 Finding check_key_migration(const ClusterReport& report) {
@@ -732,9 +773,7 @@ Finding check_waiting(const ClusterReport& report) {
                  .severity = Severity::kInfo,
                  .title = nodes_sentence(names, "is", "are", "waiting to join"),
                  .effect = "A node serves no keys until it has joined.",
-                 .remedy = fmt::format(
-                     "Run `RING JOIN {}`, review `RING PLAN`, and run `RING COMMIT`.",
-                     names.size() == 1 ? report.waiting().front().peer_address : "HOST:PEERPORT"),
+                 .remedy = "Run `kindred-ctl join`, which shows the plan first.",
                  .nodes = names};
 }
 
@@ -745,8 +784,9 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
       problems.push_back(std::move(*finding));
     }
   };
-  for (const auto check : {check_membership, check_partitions, check_down_sites, check_down_nodes,
-                           check_majority, check_replacements, check_placement, check_lost_keys}) {
+  for (const auto check :
+       {check_membership, check_partitions, check_down_sites, check_down_nodes, check_majority,
+        check_room, check_replacements, check_placement, check_lost_keys}) {
     add(check(report));
   }
   for (const NodeRule& rule : kNodeRules) {
@@ -754,7 +794,7 @@ std::vector<Problem> find_problems(const ClusterReport& report) {
   }
   for (const auto check :
        {check_links, check_failures, check_site_lag, check_stalls, check_resolvers, check_settings,
-        check_backup_error, check_partial_backup, check_backup_age, check_transfers,
+        check_backup_error, check_partial_backup, check_backup_age, check_import, check_transfers,
         check_key_migration, check_hints, check_staged, check_waiting}) {
     add(check(report));
   }
@@ -773,7 +813,7 @@ bool follows_from(const Problem& problem, const Problem& cause) {
   if (is_one_of(problem, {"node-down", "hints", "hints-stuck"})) {
     return std::ranges::all_of(problem.nodes, is_out);
   }
-  if (is_one_of(problem, {"partitions-unavailable", "no-majority"})) {
+  if (is_one_of(problem, {"partitions-unavailable", "no-majority", "no-room"})) {
     return std::ranges::any_of(problem.nodes, is_out);
   }
   // While all quorums hold, these have some other cause.
@@ -819,7 +859,9 @@ std::string summary_of(const ClusterReport& report, const std::vector<Problem>& 
   if (const auto harm =
           std::ranges::find(worst.consequences, Severity::kCritical, &Problem::severity);
       harm != worst.consequences.end()) {
-    return fmt::format("{}, and {}", clause_of(worst), harm->title);
+    std::string effect = harm->title;
+    effect.front() = static_cast<char>(std::tolower(effect.front()));
+    return fmt::format("{}, and {}", clause_of(worst), effect);
   }
   // These problems can fail requests although every partition appears to have its quorums.
   for (const Problem& problem : problems) {

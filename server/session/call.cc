@@ -13,7 +13,7 @@ namespace {
 /// The commands inside a procedure are counted where they run.
 bool is_access(const commands::CommandSpec& spec, const Operation& operation, bool no_touch) {
   if (operation.modification == Modification::kProcedure ||
-      operation.modification == Modification::kDelete) {
+      operation.modification == Modification::kDelete || spec.id == commands::CommandId::kScan) {
     return false;
   }
   if (spec.id == commands::CommandId::kTouch) {

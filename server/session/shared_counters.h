@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "replication/health/memory_pressure.h"
+#include "server/report/events.h"
 #include "server/session/procedures/together_advisor.h"
 
 namespace kindred::session {
@@ -89,12 +90,17 @@ struct SharedCounters {
   std::atomic<uint32_t> evicting_workers{0};
   /// The worst condition that another member has reported. See ClusterHealth.
   std::atomic<health::MemoryPressure> peer_pressure{health::MemoryPressure::kNone};
+  std::atomic<bool> are_disks_full{false};  // See ClusterHealth::are_disks_full().
+  /// True if, in addition, this node has used half of its disk reserve.
+  std::atomic<bool> is_reserve_low{false};
   alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;
   /// Logs a destructive command, if set. Any worker may call it.
   std::function<void(std::string_view user, std::string_view address, uint8_t database,
                      std::string_view command)>
       audit;
+  /// Returns the latest log messages, if set. Any worker may call it.
+  std::function<std::vector<report::LogMessage>()> recent_log;
 
   /// Returns a ticket that orders blocked clients by arrival. It is the cluster time followed by a
   /// counter, which orders the clients of all workers that block within one millisecond.

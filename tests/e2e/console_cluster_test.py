@@ -56,6 +56,21 @@ class ConsoleHealthTest(BrowserTest):
         page.wait_for_text("No hints are waiting.", card("Hints"))
         page.wait_for_text("Safe to stop.", card("node-2"))
 
+    def test_events_are_there_when_the_page_is_opened_afterwards(self):
+        cluster = self.start_cluster(3, DIRECTIVES)
+        first, second, third = cluster.nodes
+        third.kill()
+        cluster.wait_for_members(first, 2)
+        cluster.start()
+        for seconds in range(100, 112):
+            redis_cli(second.port, "CONFIG", "SET", "timeout", seconds)
+        page = self.browser
+        page.open(first)
+        page.wait_for_text("CONFIG SET timeout 111", card("Events"))
+        self.assertNotIn("is down", page.text(card("Events")))
+        page.click("Show older events")
+        page.wait_for_text(f"Member node-3 at 127.0.0.1:{third.peer_port} is down", card("Events"))
+
     def test_a_banner_shows_while_the_serving_node_hangs_or_is_dead(self):
         node, = self.start_cluster(1, DIRECTIVES).nodes
         page = self.browser

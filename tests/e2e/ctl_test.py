@@ -19,7 +19,7 @@ from harness.wait import wait_until
 
 FAILED, USAGE, UNREACHABLE, DENIED, WARNING, CRITICAL = range(1, 7)
 SUBCOMMANDS = ("status ring explain top can-stop drain join leave remove replace keyspace "
-               "repair backup verify restore import export copy").split()
+               "repair backup verify support-bundle restore import export copy").split()
 HOSTILE = b"\x1b]0;title\x07\r\n\xc2\x9b\xe2\x80\xae\xff" * 20
 
 
@@ -99,7 +99,7 @@ class CtlTest(unittest.TestCase):
         fill(first, 40)
         self.await_output(first, r"WAITING FOR.*\nnode-3 +40 ", "status")
         status = self.text(first, "status", code=WARNING)
-        self.assertRegex(status, "^WARNING: Node node-3 is down")
+        self.assertRegex(status, "^WARNING: Node node-3 is down.*`kindred-ctl remove node-3`")
         self.assertIn(self.json(first, "status", code=WARNING)["problems"][0]["remedy"], status)
         self.assertRegex(self.text(first, "can-stop", "node-2", code=WARNING), "^No, .*node-3")
         self.assertFalse(self.json(first, "can-stop", f"127.0.0.1:{second.port}", code=WARNING)["can_stop"])
@@ -108,7 +108,7 @@ class CtlTest(unittest.TestCase):
         self.assertEqual(self.json(first, "repair", code=WARNING)["incomplete"], list(range(16)))
         second.kill()
         self.await_output(first, "^CRITICAL", "status")
-        self.text(first, "status", code=CRITICAL)
+        self.assertRegex(self.text(first, "status", code=CRITICAL), "`kindred-ctl remove node-[23] node-[23] --force`")
 
     def test_why_a_key_has_two_versions_and_which_key_is_hot(self):
         first, second, third = self.start(3)

@@ -118,7 +118,7 @@ class DatacenterRingTest(unittest.TestCase):
         self.assertRaisesRegex(redis.ResponseError, "NOREPLICAS", command, east[0], "INCR job:1")
         outage, = [one for one in ring(east[0], "REPORT")["problems"] if one["severity"] != "info"]
         self.assertEqual(outage["title"], "Data centre west is unreachable.")
-        self.assertIn("RING REMOVE DATACENTER west FORCE", outage["remedy"])
+        self.assertIn("`kindred-ctl remove --datacenter west --force`", outage["remedy"])
         self.assertRaisesRegex(redis.ResponseError, "one that remains", command, east[0],
                                "RING REMOVE DATACENTER east FORCE")
         command(east[0], "RING REMOVE DATACENTER west FORCE")

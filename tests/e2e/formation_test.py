@@ -1,13 +1,16 @@
-"""Forming a cluster: DNS names, bootstrap-expect, the log of a healthy start, and nodes that have left."""
+"""Forming a cluster: DNS names, bootstrap-expect, the log of a healthy start, lone nodes, and nodes that have left."""
 
 import pathlib
 import re
+import subprocess
 import tempfile
 import unittest
 
-from harness.cluster import Cluster, Node, redis_cli
+from harness.clients import connect_to
+from harness.cluster import ROOT, Cluster, Node, ctl_program, redis_cli
 from harness.names import Names, can_control_names
 from harness.process import free_port
+from harness.runbook import run_block
 from harness.wait import wait_until
 
 TIMEOUT_S = 30
@@ -84,6 +87,7 @@ class NamesTest(unittest.TestCase):
     def test_a_hanging_resolver_stalls_neither_startup_nor_the_disk_nor_shutdown(self):
         with Cluster(1, ON_DISK, prefix=Names(self.folder / "hung", hangs=True).prefix) as cluster:
             node = cluster.nodes[0]
+            redis_cli(node.port, "SET", "key", "old")  # An unused node would wait for its new seeds.
             node.stop()
             node.start(["--announce-host", "own", *(word for n in range(8) for word in ("--seed", f"seed-{n}:1"))])
             node.wait_ready()
@@ -115,6 +119,113 @@ class NamesTest(unittest.TestCase):
             self.assertEqual(node.stop(), 0)
 
 
+class LoneNodesTest(unittest.TestCase):
+    """Each node has formed a cluster of its own before it gets seeds."""
+
+    def create(self, size, directives=None):
+        cluster = Cluster(size, {**ON_DISK, "ring-partitions": 16, **(directives or {})})
+        self.addCleanup(cluster.destroy)
+        self.nodes = cluster.nodes
+        for node in self.nodes:
+            node.set_seeds([])
+        return self.nodes
+
+    def start(self, nodes):
+        for node in nodes:
+            node.start()
+        for node in nodes:
+            node.wait_ready()
+        return nodes
+
+    def restart_with_seeds(self, node):
+        if node.alive():
+            self.assertEqual(node.stop(), 0)
+        node.set_seeds(self.nodes)
+        node.start()
+
+    def check_one_cluster(self):
+        for node in self.nodes:
+            node.wait_ready()
+        clients = [connect_to(node.host, node.port) for node in self.nodes]
+        wait_until(lambda: all(client.info("kindred")["members_up"] == len(clients) and
+                               not client.execute_command("RING", "TRANSFERS") for client in clients),
+                   2 * TIMEOUT_S, "the nodes are one cluster")
+        self.assertEqual([client.incr("n") for client in clients], list(range(1, len(clients) + 1)))
+
+    def install_package(self, node):
+        """Runs postinst inside the node's folder, with the commands that need root only printed."""
+        conf = node.folder / "etc/kindred/kindred.conf"
+        for folder in (conf.parent, node.folder / "run/systemd/system"):
+            folder.mkdir(parents=True)
+        conf.write_text((ROOT / "conf/kindred.conf").read_text())
+        printed = "".join(f'function {name} {{ echo {name} "$@"; }}\n' for name in
+                          "useradd chown install systemctl deb-systemd-helper deb-systemd-invoke".split())
+        script = re.sub(r" /(etc|var|run)/", r" \1/", (ROOT / "conf/debian/postinst").read_text())
+        self.assertIn("restart kindred.service", run_block(f"{printed}set -- configure\n{script}", node.folder))
+        node.command.insert(1, str(conf))
+        node.set_option("node-name")
+        return conf
+
+    def test_the_debian_package_is_installed_on_three_machines_and_then_seeds_are_added(self):
+        files = [self.install_package(node) for node in self.create(3)]
+        self.start(self.nodes)
+        seeds = "".join(f"seed {host}:{node.peer_port}\n" for host, node in zip(HOSTS, self.nodes))
+        for host, node, conf in zip(HOSTS, self.nodes, files):
+            conf.write_text(conf.read_text().replace("\nbind 127.0.0.1", f"\nbind {host}") + seeds +
+                            "cluster-secret the-secret-of-this-test\n")
+            node.stop()
+            node.host = host
+            node.start()
+            node.wait_for_log("Giving up the unused cluster", TIMEOUT_S)
+        self.check_one_cluster()
+
+    def test_nodes_that_were_only_read_are_killed_and_restart_together(self):
+        for node in self.start(self.create(3, {"storage-engine": "lmdb"})):
+            redis_cli(node.port, stdin="DBSIZE\nKEYS *\nMULTI\nGET a\nGET b\nEXEC\n")
+            node.kill()
+        for node in self.nodes:
+            self.restart_with_seeds(node)
+        self.check_one_cluster()
+
+    def test_nodes_that_reach_each_other_restart_in_turn(self):
+        for node in self.start(self.create(4)):
+            self.restart_with_seeds(node)
+            node.wait_for_log("two clusters" if node in self.nodes[:2] else "starts with", TIMEOUT_S)
+        self.check_one_cluster()
+
+    def test_unused_nodes_join_the_one_that_has_data(self):
+        first, second, used = self.start(self.create(3))
+        redis_cli(used.port, "SET", "key", "kept")
+        self.restart_with_seeds(first)
+        first.wait_for_log("two clusters", TIMEOUT_S)
+        self.restart_with_seeds(second)
+        second.wait_for_log("Giving up the unused cluster", TIMEOUT_S)
+        self.restart_with_seeds(used)
+        self.check_one_cluster()
+        self.assertEqual(redis_cli(first.port, "GET", "key"), "kept")
+
+    def test_a_node_with_data_keeps_it_and_says_why_it_cannot_join(self):
+        library = "#!lua name=kept\nredis.register_function('f', function() end)"
+        uses = [(["SET", "key", "kept"], ["GET", "key"]), (["RPUSH", "key", "kept"], ["LINDEX", "key", 0]),
+                (["FUNCTION", "LOAD", library], ["FUNCTION", "LIST"]), (["ACL", "SETUSER", "kept"], ["ACL", "USERS"])]
+        other, partner, *nodes = self.start(self.create(2 + len(uses), SECRET))
+        for node, (write, _) in zip(nodes, uses):
+            redis_cli(node.port, *write)
+            node.kill()
+        self.restart_with_seeds(partner)
+        partner.wait_ready()
+        self.restart_with_seeds(other)
+        other.wait_ready()
+        for node in nodes:
+            node.set_option("seed", f"localhost:{other.peer_port}")
+            node.start()
+            self.assertEqual(node.wait_for_exit(), 1)
+            self.assertIn("clusters cannot merge; to keep this node's data", node.log())
+            node.set_seeds([])
+        for node, (_, read) in zip(self.start(nodes), uses):
+            self.assertIn("kept", redis_cli(node.port, *read))
+
+
 class LifecycleTest(unittest.TestCase):
     def test_starts_and_clean_stops_log_no_warning_but_a_crash_does(self):
         for directives in ({}, SECRET):
@@ -139,11 +250,11 @@ class LifecycleTest(unittest.TestCase):
     def check_stays_out_until_asked(self, cluster, node, member):
         self.assertEqual(node.wait_for_exit(), 0)
         node.start()
-        command = f"RING JOIN 127.0.0.1:{node.peer_port} NOW"
+        command = f"kindred-ctl join 127.0.0.1:{node.peer_port}"
         # The advice is repeated after five seconds, which is much longer than an automatic join takes.
         wait_until(lambda: node.log().count(command) >= 2, TIMEOUT_S, "the node keeps waiting")
         cluster.wait_for_members(member, len(cluster.nodes) - 1)
-        self.assertRegex(redis_cli(member.port, *command.split()), r"^\d+$")
+        subprocess.check_output([ctl_program(), "-p", str(member.port), *command.split()[1:], "--yes", "--no-wait"])
         cluster.start()
 
     def test_a_first_node_without_seeds_stays_out_after_leaving(self):

@@ -1,4 +1,4 @@
-"""Tests RING REPORT, RING HISTORY and RING SLOWLOG."""
+"""Tests RING REPORT, RING HISTORY, RING EVENTS and RING SLOWLOG."""
 
 import json
 import unittest
@@ -164,11 +164,32 @@ class ReportTest(unittest.TestCase):
         client.sort("numbers", alpha=True)
         self.assertIn("SORT", [entry["args"][0] for entry in ring(node, "SLOWLOG")["entries"]])
 
+    def test_events_of_all_nodes_are_merged_and_bounded(self):
+        first, second, third = self.start()
+        connect(second).config_set("loglevel", "nothing")
+        for command in ("DRAIN", "UNDRAIN", "BACKUP nightly"):
+            connect(second).execute_command("RING", *command.split())
+        third.stop()
+        for node in (first, second):
+            self.cluster.wait_for_members(node, 2)
+        events = ring(first, "EVENTS")
+        self.assertEqual(events["missing"], ["node-3"])
+        history = "\n".join(f"{' '.join(one['nodes'])}: {one['message']}" for one in reversed(events["entries"]))
+        self.assertRegex(history, "(?s)node-2: User default requested CONFIG SET loglevel nothing.*node-2: Draining"
+                                  ".*nightly.* is complete.*node-1 node-2: Member node-3 at [0-9.:]+ is down")
+        self.assertNotIn("memory budget", history)
+        redis_cli(first.port, stdin="".join(f"CONFIG SET timeout {1000 + min(n, 1000)}\n" for n in range(1100)))
+        kept = [one["message"].split()[-1] for one in ring(first, "LOG", "COUNT", 5000)["entries"]]
+        self.assertEqual((len(kept), kept[:3]), (1000, ["2000", "2000", "1999"]))
+        self.assertEqual(len(ring(second, "EVENTS", "COUNT", 3)["entries"]), 3)
+
     def test_different_settings_are_reported(self):
         first, _, third = self.start()
         connect(third).config_set("pipeline-order", "strict")
         problem, = await_problems(first, "settings-differ")["problems"]
         self.assertIn(f"Node {third.name} has `pipeline-order strict`.", problem["remedy"])
+        connect(third).config_set("durability", "none")
+        await_report(first, lambda report: f"Node {third.name} has `durability none`." in str(report["problems"]))
 
     def test_all_nodes_use_the_quorums_of_the_cluster(self):
         first, _, third = nodes = self.start(3, {"write-quorum": 3})

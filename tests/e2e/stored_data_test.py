@@ -13,7 +13,7 @@ import unittest
 
 import redis
 from harness.clients import connect
-from harness.cluster import Cluster
+from harness.cluster import Cluster, redis_cli
 from harness.restoring import restore, wait_for_transfers
 from harness.wait import wait_until
 from stored_data import DATABASES, DIRECTIVES, FIXTURES, SCRIPT, client_of, contents, entry, keyspaces, ordered_if_small
@@ -145,6 +145,27 @@ class StoredDataTest(unittest.TestCase):
 
     def test_lmdb_directories(self):
         self.assert_directories_open("lmdb")
+
+    def test_quorums_that_differ_after_an_upgrade_are_reported_until_they_are_set(self):
+        cluster = self.unpack("lmdb", 3, has_later_keys=True)
+        first, _, third = cluster.nodes
+        for node in cluster.nodes:
+            (self.folder / node.name).replace(node.data)
+        odd = {"durable-quorum": "1", "quorum-scope": "local", "read-quorum": "1", "sloppy-quorum": "no", "write-quorum": "3"}
+        for name, value in odd.items():
+            third.set_option(name, value)
+        cluster.start()
+
+        def differences():
+            report = redis_cli(first.port, "RING", "REPORT")
+            return [name for name, value in odd.items() if f"Node node-3 has `{name} {value}`" in report]
+
+        wait_until(lambda: differences() == list(odd), 30, "each difference is reported")
+        for name in odd:
+            usual = connect(first).config_get(name)
+            connect(first).config_set(name, usual[name])
+            self.assertEqual(connect(third).config_get(name), usual)
+        wait_until(lambda: not differences(), 30, "the warning ends")
 
     def test_rocksdb_backup_into_three_nodes(self):
         self.assert_backup_opens("rocksdb")

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/causal/counter.h"
 #include "replication/core/local_reads.h"
 #include "replication/core/store/local_key_state.h"
 #include "replication/types/collections/elements.h"
@@ -270,6 +271,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
       Found& known = found->second;
       known.state = fresh ? std::move(state) : core::merge_scanned(known.state, state);
       known.bytes = std::max(known.bytes, bytes);
+      known.read_quorum = scan.quorum.needed;
     }
   }
   advance(scan, now);
@@ -343,10 +345,17 @@ void Scanner::send_page(Scan& scan, Now now) {
     }
     if (found.state.has_live_sibling(now.cluster_ms)) {
       const auto collection = types::collection_of(found.state, now.cluster_ms);
-      page.keys.push_back(
-          {place.second, collection ? collection->type : kTypeString, kLive, found.bytes});
+      const auto strings = std::ranges::count_if(found.state.siblings, [now](const Sibling& one) {
+        return one.type == kTypeString && !one.expired(now.cluster_ms);
+      });
+      // A collection is one more version, but a counter includes the newest string.
+      const auto versions = strings + (collection && !has_string_counter(found.state) ? 1 : 0);
+      page.keys.push_back({place.second, collection ? collection->type : kTypeString, kLive,
+                           found.bytes, versions > 1, found.read_quorum});
     } else if (scan.includes_dead && !found.state.never_written()) {
       page.keys.push_back({place.second, 0, found.state.has_live_sibling(0) ? kExpired : kDeleted});
+    } else {
+      ++page.dead_keys;
     }
   }
   const ClientToken client = scan.client;

@@ -55,6 +55,7 @@ class Scanner {
   struct Found {
     State state;
     uint64_t bytes = 0;
+    uint8_t read_quorum = 1;
   };
   struct Scan {
     uint64_t id = 0;

@@ -64,24 +64,27 @@ std::string VoterCensus::names_of(Standing standing) const {
   return names;
 }
 
-/// Returns the arguments of RING REMOVE that name all members that are down.
-std::string VoterCensus::removal_arguments() const {
+/// Returns the command that removes all members that are down.
+std::string VoterCensus::removal_command(bool is_reply) const {
   std::set<std::string> up;
   std::set<std::string> down;
   for (const Member& member : self_.config().members) {
     (is_up(member.id) ? up : down).insert(member.datacenter);
   }
-  std::string arguments = "DATACENTER";
+  std::string sites;
   for (const std::string& site : down) {
     if (site.empty() || up.contains(site)) {
-      return names_of(Standing::kDown);
+      const std::string names = names_of(Standing::kDown);
+      return is_reply ? "RING REMOVE " + names + " FORCE"
+                      : "`kindred-ctl remove " + names + " --force`";
     }
-    arguments.append(" ").append(site);
+    sites.append(" ").append(site);
   }
-  return arguments;
+  return is_reply || down.size() > 1 ? "RING REMOVE DATACENTER" + sites + " FORCE"
+                                     : "`kindred-ctl remove --datacenter" + sites + " --force`";
 }
 
-std::string VoterCensus::advice() const {
+std::string VoterCensus::advice(bool is_reply) const {
   if (has_majority()) {
     return "the members did not vote in time; check RING MEMBERS and their disks, and retry";
   }
@@ -93,9 +96,8 @@ std::string VoterCensus::advice() const {
     return cause + "if their old directories are lost for good, run RING RECOVER";
   }
   return cause +
-         "start the members that are down or, if they and their data are lost for good, run RING "
-         "REMOVE " +
-         removal_arguments() + " FORCE";
+         "start the members that are down or, if they and their data are lost for good, run " +
+         removal_command(is_reply);
 }
 
 std::string VoterCensus::why_replacement_waits(const Member& member) const {
@@ -136,7 +138,7 @@ std::string VoterCensus::refusal(std::string_view action, std::string_view outco
   return "NOMAJORITY " + std::string(action) + " needs a majority of the " +
          std::to_string(self_.config().members.size()) +
          " members, up=" + std::to_string(self_.liveness.up_count()) + ", " + std::string(outcome) +
-         "; " + advice();
+         "; " + advice(/*is_reply=*/true);
 }
 
 bool VoterCensus::take_deadlock() {

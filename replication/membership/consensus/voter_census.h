@@ -24,8 +24,9 @@ class VoterCensus {
 
   /// Returns a NOMAJORITY error reply for `action`. It states `outcome`, and ends with advice().
   std::string refusal(std::string_view action, std::string_view outcome) const;
-  /// Names the members that cannot vote and the next step.
-  std::string advice() const;
+  /// Names the members that cannot vote and the next step. An error reply names a RING command,
+  /// which its client can send. Other texts name kindred-ctl where possible.
+  std::string advice(bool is_reply = false) const;
   /// Explains what keeps a member's new data directory from counting in its partitions, and names
   /// the next step. Returns an empty string if the member needs no help.
   std::string why_replacement_waits(const Member& member) const;
@@ -40,7 +41,7 @@ class VoterCensus {
   Standing standing_of(const Member& member) const;
   /// Returns the members with this standing, separated by spaces, as RING REMOVE accepts them.
   std::string names_of(Standing standing) const;
-  std::string removal_arguments() const;
+  std::string removal_command(bool is_reply) const;
 
   const LocalMember& self_;
   bool is_deadlocked_ = false;

@@ -164,8 +164,8 @@ std::string Discovery::joining_reason() const {
   const std::string own = address_text(self_.settings.peer_address);
   if (stays_out()) {
     return "this node left or was removed from cluster " + id_text(self_.record.former_cluster) +
-           "; to add it again, run RING JOIN " + own +
-           " NOW on a member, or restart it with an empty data directory";
+           "; to add it again, run `kindred-ctl join " + own +
+           "` on a member, or restart it with an empty data directory";
   }
   if (namesake_) {
     return "member " + namesake_->name + " is still running at " +
@@ -179,9 +179,8 @@ std::string Discovery::joining_reason() const {
   }
   return self_.settings.auto_join
              ? "cluster " + id_text(cluster_seen_) + " has not admitted this node yet"
-             : "auto-join is off; run RING JOIN " + own + " on a member of cluster " +
-                   id_text(cluster_seen_) +
-                   ", or run RING JOIN on this node with a member's host:peerport";
+             : "auto-join is off; run `kindred-ctl join " + own + "` on a member of cluster " +
+                   id_text(cluster_seen_);
 }
 
 void Discovery::greet_seeds(LocalTime now) {
@@ -256,7 +255,7 @@ void Discovery::note_waiting(const std::string& reason, LocalTime now) {
   }
   waiting_reason_ = reason;
   waiting_logged_us_ = now.mono_us;
-  self_.ports.log(LogLevel::kNotice, "Waiting for a cluster: " + reason);
+  self_.ports.log(LogLevel::kDetail, "Waiting for a cluster: " + reason);
 }
 
 void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protocol) {
@@ -311,13 +310,21 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
   }
   const bool is_outsider = hello.sender.cluster != self_.config().cluster_id;
   const bool is_seed = hello.is_reply && unchecked_seeds_.erase(hello.dialed) != 0;
-  // An established cluster keeps running, because a seed's address may have been reassigned.
-  if (is_seed && is_outsider && hello.sender.cluster != 0 && is_lone_founder(self_.config())) {
-    self_.fail("the seed " + address_text(hello.dialed) + " is a member of cluster " +
-               id_text(hello.sender.cluster) +
-               ", but this node's data directory belongs to cluster " +
-               id_text(self_.config().cluster_id) + "; remove the seed or move the directory away");
-    return false;
+  if (is_seed && is_outsider && hello.sender.cluster != 0) {
+    const std::string conflict =
+        "the seed " + address_text(hello.dialed) + " is a member of cluster " +
+        id_text(hello.sender.cluster) + ", but this node holds data or settings of cluster " +
+        id_text(self_.config().cluster_id) +
+        ", and clusters cannot merge; to keep this node's data, start it without seeds, and then "
+        "either restart the other nodes empty with this one as their seed, or move the keys with "
+        "`kindred-ctl copy`; to do without the data, move this node's data directory away";
+    // An established cluster keeps running, because a seed's address may have been reassigned.
+    const bool is_mutual = std::ranges::count(hello.seeds, self_.settings.peer_address) != 0;
+    if (is_lone_founder(self_.config()) || (is_mutual && self_.config().members.size() == 1)) {
+      self_.fail(conflict);
+      return false;
+    }
+    self_.ports.log(LogLevel::kWarning, "Ignoring a seed: " + conflict);
   }
   return is_outsider;
 }
@@ -399,10 +406,17 @@ bool Discovery::is_own_cluster(const ConfigOffer& offer, LocalTime now) const {
 // seeds change.
 void Discovery::wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now) {
   const ClusterConfig& config = *offer.cluster_config;
-  if (cluster_seen_ != 0 && cluster_seen_ != config.cluster_id) {
-    self_.fail("the seeds are members of two clusters, " + id_text(cluster_seen_) + " and " +
-               id_text(config.cluster_id) + "; name members of the one that this node is to join");
-    return;
+  // Unused nodes give up their own clusters as they restart with seeds, so the conflict may pass.
+  if (const Result<> agreed = formation_->check_one_cluster(now.mono_us); !agreed) {
+    const bool has_asked = may_join_;
+    forget_cluster();
+    if (has_asked) {
+      greet_seeds(now);  // This withdraws the request to join.
+    }
+    return note_waiting(agreed.error(), now);
+  }
+  if (cluster_seen_ != config.cluster_id) {
+    forget_cluster();
   }
   newest_seen_ = cluster_seen_ == 0 ? number_of(config) : std::max(newest_seen_, number_of(config));
   cluster_seen_ = config.cluster_id;
@@ -445,7 +459,7 @@ void Discovery::finish(std::shared_ptr<const ClusterConfig> config, LocalTime no
   phase_ = Phase::kFound;
   synced_promise_ = {};
   waiting_reason_.clear();
-  for (const Address& seed : self_.settings.seeds) {
+  for (const Address& seed : seeds()) {
     if (config->find_peer_address(seed) == nullptr) {
       unchecked_seeds_.insert(seed);
     }

@@ -240,7 +240,25 @@ Result<> Formation::check_complete(const Closure& closure, const Promise& promis
   return {};
 }
 
+Result<> Formation::check_one_cluster(const Closure& closure) {
+  const Hello* previous = nullptr;
+  for (const auto& [id, hello] : closure.nodes) {
+    if (hello->sender.cluster == 0) {
+      continue;
+    }
+    if (previous != nullptr && previous->sender.cluster != hello->sender.cluster) {
+      return make_error("the seeds " + address_text(previous->member.peer_address) + " and " +
+                        address_text(hello->member.peer_address) +
+                        " are members of two clusters; if they are unused nodes, restart them with "
+                        "the same seeds, and otherwise name members of only one cluster");
+    }
+    previous = hello;
+  }
+  return {};
+}
+
 Result<> Formation::check_conflicts(const Closure& closure) const {
+  KINDRED_TRY(check_one_cluster(closure));
   if (closure.addresses.size() >= kAddressesMax) {
     return make_error("the seeds and their seeds name more than " +
                       std::to_string(kAddressesMax - 1) + " nodes");

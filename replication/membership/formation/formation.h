@@ -101,6 +101,8 @@ class Formation {
   bool should_contact(const Address& address, uint64_t mono_us) const;
   /// Returns whether the node is one of this node's seeds, or of their seeds, and so on.
   bool is_node_of_closure(NodeId node, uint64_t mono_us) const;
+  /// Fails if the seeds, their seeds and so on are members of different clusters.
+  Result<> check_one_cluster(uint64_t mono_us) const { return check_one_cluster(closure(mono_us)); }
   /// Returns whether the node that used this data directory has since reported a different one, for
   /// example after a wipe. Delayed messages that carry the old directory id must be ignored.
   bool is_superseded(DirectoryId directory) const { return superseded_.contains(directory); }
@@ -141,6 +143,7 @@ class Formation {
   Result<> check_complete(const Closure& closure, const Promise& promised_to) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
+  static Result<> check_one_cluster(const Closure& closure);
   /// Fails if cluster formation cannot proceed with these nodes.
   Result<> check_conflicts(const Closure& closure) const;
   FormationDecision decide_unbound(const Closure& closure) const;

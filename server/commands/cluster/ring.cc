@@ -66,17 +66,32 @@ void run_ring_change(Call& call, membership::RingChange change, size_t nodes_min
   change_ring(call, change);
 }
 
-/// Returns how many nodes must receive a copy of the partition: those in its new replica set that
-/// are not in the old one.
-size_t replicas_to_receive(const membership::RingPlan::PartitionMove& move) {
-  return static_cast<size_t>(std::count_if(move.to.begin(), move.to.end(), [&](NodeId node) {
-    return std::find(move.from.begin(), move.from.end(), node) == move.from.end();
-  }));
+struct TransferSizes {
+  std::map<NodeId, uint64_t> by_receiver;
+  std::map<PartitionIndex, uint64_t> by_partition;
+};
+
+/// A partition that this node does not hold is assumed to have the average size of those it holds.
+TransferSizes transfer_sizes(const membership::RingPlan& plan,
+                             const session::RingMetrics& metrics) {
+  const auto& known = metrics.replica_bytes;
+  const uint64_t average = known.empty() ? 0 : metrics.data_bytes / known.size();
+  TransferSizes sizes;
+  for (const membership::RingPlan::PartitionMove& move : plan.moves) {
+    const uint64_t bytes = known.contains(move.partition) ? known.at(move.partition) : average;
+    for (const NodeId node : move.to) {
+      if (std::ranges::count(move.from, node) == 0) {
+        sizes.by_receiver[node] += bytes;
+        sizes.by_partition[move.partition] += bytes;
+      }
+    }
+  }
+  return sizes;
 }
 
 void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& cluster,
                 const session::RingView& view, const membership::RingPlan& plan,
-                uint64_t bytes_per_replica) {
+                TransferSizes sizes) {
   reply.array(1);
   reply.map(8);
   reply.bulk("changes");
@@ -94,7 +109,7 @@ void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& clust
     reply.map(3);
     session::write_text_field(reply, "to", view.name_of(node));
     session::write_number_field(reply, "copies", replicas);
-    session::write_number_field(reply, "bytes", replicas * bytes_per_replica);
+    session::write_number_field(reply, "bytes", sizes.by_receiver[node]);
   }
   reply.bulk("moves");
   reply.array(plan.moves.size());
@@ -103,7 +118,7 @@ void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& clust
     session::write_number_field(reply, "partition", move.partition);
     session::write_names(reply, view, "from", move.from);
     session::write_names(reply, view, "to", move.to);
-    session::write_number_field(reply, "bytes", replicas_to_receive(move) * bytes_per_replica);
+    session::write_number_field(reply, "bytes", sizes.by_partition[move.partition]);
   }
   reply.bulk("crowded");
   reply.array(plan.crowded.size());
@@ -115,8 +130,6 @@ void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& clust
   }
 }
 
-/// Replies to RING PLAN. Transfer sizes are estimated from the average size of this node's
-/// replicas.
 void render_plan(Call& call, session::RingMetrics& metrics) {
   const session::RingView view = session::ring_view(call);
   if (view.cluster->staged.empty()) {
@@ -126,7 +139,6 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
   if (!plan) {
     return call.error(plan.error() + "; RING CLEAR discards the staged changes");
   }
-  const uint64_t bytes_per_replica = metrics.copies == 0 ? 0 : metrics.data_bytes / metrics.copies;
   // Include joining and leaving nodes, so that the reply can show their names.
   membership::ClusterConfig planned;
   planned.members = plan->members;
@@ -136,7 +148,7 @@ void render_plan(Call& call, session::RingMetrics& metrics) {
     }
   }
   write_plan(call.reply(), *view.cluster, {&planned, view.self, view.statuses}, *plan,
-             bytes_per_replica);
+             transfer_sizes(*plan, metrics));
 }
 
 void run_ring_canstop(Call& call) {
@@ -157,6 +169,10 @@ void run_ring_drain(Call& call) {
   request_status(call, [is_forced](session::NodeService& service, ClientToken token) {
     service.drain(token, is_forced);
   });
+}
+
+void run_ring_compact(Call& call) {
+  request_status(call, &session::NodeService::compact);
 }
 
 void run_ring_undrain(Call& call) {
@@ -395,7 +411,7 @@ constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
           .tips = kNondeterministic};
 }
 
-/// Builds the table entry of a RING subcommand that asks all nodes, and also runs on a non-member.
+/// Builds the table entry of a RING subcommand for diagnosis, which also runs on a non-member.
 constexpr CommandSpec ring_report(std::string_view name, CommandHandler run,
                                   std::string_view summary, std::string_view syntax) {
   return {.name = name,
@@ -477,10 +493,22 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "Commits the staged membership changes and returns the new version number (epoch) "
                 "of the cluster configuration.",
                 ""),
+    {.name = "ring|compact",
+     .run = run_ring_compact,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 2,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
+     .since = "1.0.0",
+     .complexity = "O(N) in the size of the stored data",
+     .summary = "Returns the space of this node's deleted data to the file system."},
     ring_change("ring|drain", run_ring_drain, -2,
                 "Hands this node's work to the others, and returns when it can be stopped. Without "
                 "FORCE, it refuses if a partition would lose its quorum.",
                 "[FORCE]"),
+    ring_report("ring|events", run_ring_events,
+                "Returns the recent events of the whole cluster, the newest first.",
+                "[COUNT count]"),
     help_subcommand("ring|help", "0.9.0"),
     ring_query("ring|hints", run_ring_hints,
                "Lists the writes that this node holds for unreachable nodes (hints), by target.",
@@ -506,6 +534,10 @@ constexpr CommandSpec kRingSubcommands[] = {
                 "DATACENTER removes all nodes of a data centre, and lowers N to match. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
                 "[node | DATACENTER name] [NOW]"),
+    ring_report(
+        "ring|log", run_ring_log,
+        "Returns this node's recent log messages without secrets or values, the newest first.",
+        "[COUNT count]"),
     ring_query("ring|members", run_ring_members,
                "Lists the members with their state and their share of the partitions.",
                "O(N) in the number of partitions"),

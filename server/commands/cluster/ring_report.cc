@@ -1,4 +1,4 @@
-// The RING subcommands that speak for the whole cluster: REPORT, HISTORY, SLOWLOG, HOTKEYS,
+// The RING subcommands that serve diagnosis: REPORT, HISTORY, EVENTS, LOG, SLOWLOG, HOTKEYS,
 // HOTPARTITIONS and BIGKEYS (docs/design/tools.md).
 #include <algorithm>
 
@@ -12,6 +12,7 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/load/hot_keys.h"
+#include "server/report/events.h"
 #include "server/report/map_writer.h"
 #include "server/report/traffic.h"
 #include "server/session/diagnostics/ring_view.h"
@@ -21,6 +22,7 @@
 namespace kindred::commands {
 namespace {
 
+constexpr uint64_t kEventsDefault = 100;
 constexpr uint64_t kSlowEntriesDefault = 32;
 constexpr uint64_t kSlowEntriesMax = 128;
 /// A step of the history is shown this long after its end, when every node has recorded it.
@@ -63,6 +65,34 @@ void write_history(Call& call, session::SurveyResult& result, uint64_t asked_ms)
     point.number("requests", traffic.requests);
     point.number("errors", traffic.errors);
     point.percentiles(traffic);
+  });
+}
+
+void write_log_message(report::MapWriter& map, const report::LogMessage& message) {
+  map.number("time_ms", message.time_ms);
+  map.text("level", message.is_warning ? "warning" : "notice");
+  map.text("message", message.text);
+}
+
+void write_cluster_events(size_t count, Call& call, session::SurveyResult& result) {
+  std::vector<report::ClusterEvent> events;
+  for (const session::SurveyAnswer& answer : result.answers) {
+    auto messages = codec::decode<std::vector<report::LogMessage>>(answer.bytes);
+    if (!messages) {
+      result.missing.push_back(answer.name);
+      continue;
+    }
+    for (report::LogMessage& message : *messages) {
+      events.push_back({std::move(message), {answer.name}});
+    }
+  }
+  events = report::merge_events(std::move(events));
+  events.resize(std::min(events.size(), count));
+  report::MapWriter map(call.reply());
+  map.texts("missing", result.missing);
+  map.maps("entries", events, [](report::MapWriter& entry, const report::ClusterEvent& event) {
+    write_log_message(entry, event.message);
+    entry.texts("nodes", event.nodes);
   });
 }
 
@@ -228,6 +258,23 @@ void run_ring_history(Call& call) {
                  [asked_ms = call.now_ms()](Call& later, session::SurveyResult& result) {
                    write_history(later, result, asked_ms);
                  });
+  }
+}
+
+void run_ring_events(Call& call) {
+  if (const auto count = sole_number_option(call, "count", kEventsDefault)) {
+    survey_nodes(call, survey::Topic::kEvents, codec::encode(*count),
+                 std::bind_front(write_cluster_events, *count));
+  }
+}
+
+void run_ring_log(Call& call) {
+  if (const auto count = sole_number_option(call, "count", report::kRecentMessagesMax)) {
+    const auto& recent_log = call.hub().counters().recent_log;
+    auto messages = recent_log ? recent_log() : std::vector<report::LogMessage>();
+    std::ranges::reverse(messages);
+    messages.resize(std::min<size_t>(messages.size(), *count));
+    report::MapWriter(call.reply()).maps("entries", messages, write_log_message);
   }
 }
 

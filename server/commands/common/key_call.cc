@@ -137,6 +137,7 @@ constexpr Step kSteps[] = {
     {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
     {"+check-group", check_group_step, 2, false},
     {"+read-group", read_group_step, 4, true},
+    {"+check-siblings", check_siblings_step, 0, false},
     {"+put-version", put_version_step, 2, true},
     {"+remove-version", remove_version_step, 1, true},
 };

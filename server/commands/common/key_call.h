@@ -115,6 +115,7 @@ void read_bitfield_step(KeyCall& call);
 void merge_hyperloglog_step(KeyCall& call);
 void check_group_step(KeyCall& call);
 void read_group_step(KeyCall& call);
+void check_siblings_step(KeyCall& call);
 void put_version_step(KeyCall& call);
 void remove_version_step(KeyCall& call);
 

@@ -455,12 +455,6 @@ void write_context_description(Call& call, const context::ContextDescription& de
 
 // --- DINSPECT ---
 
-/// A field or member whose concurrent versions have different values.
-struct FieldConflict {
-  std::string field;
-  size_t versions = 0;
-};
-
 /// What a read found in a key or in one of its fields. The methods put it into words for DINSPECT.
 /// Their text contains neither key names nor values, and encloses commands in backticks.
 struct KeyDescription {
@@ -469,7 +463,7 @@ struct KeyDescription {
   bool is_field = false;
   std::optional<uint64_t> elements;  // Set if a whole collection is described.
   std::vector<Sibling> versions;     // Oldest first, and empty for a whole collection.
-  std::vector<FieldConflict> conflicts;
+  std::vector<types::FieldConflict> conflicts;
   std::vector<CounterShare> shares;    // The unexpired increments of a mergeable counter.
   bool are_conflicts_unknown = false;  // True if the collection was too large to search.
   bool is_strict = true;               // See Outcome::strict.
@@ -585,25 +579,6 @@ std::string_view KeyDescription::remedy() const {
                     "the key should expire.";
 }
 
-/// Returns the conflicts among the live elements of the given type, sorted by name.
-std::vector<FieldConflict> find_field_conflicts(const State& state, uint8_t type, uint64_t now_ms) {
-  std::map<std::string_view, std::vector<std::string_view>> fields;
-  const ExpiryTimes expiry_times(state);
-  for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == type && expiry_times.is_alive(sibling, now_ms)) {
-      const types::Element element = types::element_of(sibling);
-      fields[element.name].push_back(element.value);
-    }
-  }
-  std::vector<FieldConflict> conflicts;
-  for (const auto& [field, values] : fields) {
-    if (std::ranges::adjacent_find(values, std::not_equal_to()) != values.end()) {
-      conflicts.push_back({std::string(field), values.size()});
-    }
-  }
-  return conflicts;
-}
-
 struct InspectOptions {
   std::optional<std::string_view> field;
   size_t offset = 0;  // `offset` and `length` select the bytes to return of each value.
@@ -702,8 +677,7 @@ KeyDescription describe_key(const Outcome& outcome, std::optional<std::string_vi
   if (traits.has_fields && traits.has_values) {
     key.are_conflicts_unknown = outcome.is_abridged || key.elements > kSearchedElementsMax;
     if (!key.are_conflicts_unknown) {
-      key.conflicts =
-          find_field_conflicts(types::with_counters_resolved(outcome.state, now_ms), type, now_ms);
+      key.conflicts = types::find_field_conflicts(outcome.state, type, now_ms);
     }
   }
   return key;
@@ -745,7 +719,7 @@ void write_key_description(Call& call, KeyDescription key, const InspectOptions&
   write_contributions(map, key.shares, ring);
   const auto listed =
       std::span(key.conflicts).first(std::min(key.conflicts.size(), kListedConflictsMax));
-  map.maps("conflicts", listed, [](report::MapWriter& entry, const FieldConflict& conflict) {
+  map.maps("conflicts", listed, [](report::MapWriter& entry, const auto& conflict) {
     entry.text("field", conflict.field);
     entry.number("versions", conflict.versions);
   });
@@ -954,6 +928,10 @@ constexpr CommandSpec kVersionsCommands[] = {
 };
 
 }  // namespace
+
+void check_siblings_step(KeyCall& call) {
+  call.reply().integer(call.key().has_field_conflicts() ? 1 : 0);
+}
 
 void put_version_step(KeyCall& call) {
   types::replace_versions(call.key(), call.arg(0), call.arg(1));

@@ -100,8 +100,9 @@ class MembershipHost final : public worker::ReplicaEvents, private membership::M
   }
   void fatal(std::string_view text) override { listener_.fatal(text); }
   void log(membership::LogLevel level, std::string_view text) override {
-    level == membership::LogLevel::kWarning ? context_.log.warning(text)
-                                            : context_.log.notice(text);
+    level == membership::LogLevel::kWarning  ? context_.log.warning(text)
+    : level == membership::LogLevel::kDetail ? context_.log.detail(text)
+                                             : context_.log.notice(text);
   }
   uint64_t random() override { return io::random_number(); }
 

@@ -5,7 +5,10 @@
 
 #include "plugins/api/files.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/record/key.h"
+#include "protocol/record/record.h"
 #include "protocol/scripts/catalog_bytes.h"
+#include "replication/atomic/log/log_record.h"
 #include "replication/base/assert.h"
 #include "replication/causal/value.h"
 #include "server/config/resources.h"
@@ -49,6 +52,32 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
   // The engine counts only the value's size, so it would otherwise hold more memory than it knows.
   const bool is_kept = value.is_owned() && value.block_bytes() <= bytes.size() + bytes.size() / 8;
   return is_kept ? std::make_shared<const Value>(std::move(value)) : nullptr;
+}
+
+/// Returns whether the configuration tells the node to form a cluster together with others.
+bool expects_other_nodes(const config::Config& config) {
+  const auto is_own = [&config](const membership::Address& seed) {
+    return seed.port == config.effective_peer_port() &&
+           (seed.host == config.announce_host || std::ranges::count(config.bind, seed.host) != 0);
+  };
+  return config.bootstrap_expect != 1 && !std::ranges::all_of(config.seeds, is_own);
+}
+
+/// Returns whether a stored record is certain to hold nothing that a client has written.
+bool is_bookkeeping(std::string_view stored_key, std::string_view bytes,
+                    const KeyPartitions& partitions) {
+  const auto kind = static_cast<record::StoredKind>(stored_key.front());
+  if (kind != record::StoredKind::kLogRecord) {
+    return kind == record::StoredKind::kRoundMark || kind == record::StoredKind::kSave;
+  }
+  // After a crash, an acknowledged write may be only in the log.
+  KeyRef key;
+  State state;
+  const bool is_readable = record::decode_stored_key(stored_key, partitions, &key) &&
+                           record::decode_record(key, bytes, &state);
+  const auto logged = is_readable ? atomic::decode_log_record(state) : std::nullopt;
+  return logged && (logged->entry == nullptr ||
+                    (logged->entry->effects.empty() && logged->entry->prepared.empty()));
 }
 
 }  // namespace
@@ -111,6 +140,7 @@ Result<> StorageLifecycle::open(
   situation.engine_persistent = engine_capabilities_.persistent;
   least_durability_ = boot_durability_ =
       worker::effective_durability(config_->durability, engine_capabilities_);
+  give_up_unused_cluster();
   KINDRED_TRY(erase_former_cluster_data());
   const Result<> recorded = record_startup(situation);
   return recorded ? recorded : start_read_only(recorded.error());
@@ -239,6 +269,42 @@ Result<> StorageLifecycle::write_loaded_record() const {
   return directory_->write(kNodeRecordFile, bytes);
 }
 
+// Whatever cannot be read counts as data, and so do the files of another engine.
+bool StorageLifecycle::holds_no_data() const {
+  const auto is_of_other_engine = [this](const storage::Path& path) {
+    const std::string name = path.filename();
+    return name.starts_with("data-") && !name.starts_with("data-" + engine_name());
+  };
+  const auto entries = storage::list_directory(config_->dir);
+  const auto file = directory_->read(kLibrariesFile);
+  catalog::CatalogUpdate libraries{catalog::CatalogKind::kLibraries};
+  bool is_empty = salvaged_ranges_lost_ == 0 && entries &&
+                  std::ranges::none_of(*entries, is_of_other_engine) && file &&
+                  (!*file || scripts::decode_catalog_file(**file, &libraries)) &&
+                  libraries.entries.empty();
+  const KeyPartitions partitions = loaded_record_.cluster_config->partitions();
+  const auto visit = [&](std::string_view stored_key, std::string_view bytes) {
+    is_empty = is_empty && is_bookkeeping(stored_key, bytes, partitions);
+    return is_empty;
+  };
+  return std::ranges::all_of(
+      engines_, [&](const auto& engine) { return engine->scan("", "", visit).ok() && is_empty; });
+}
+
+// A node that was first started without its seeds, as the Debian package does, has formed a cluster
+// of its own. If nobody has used or changed that cluster, the node starts again as a new one.
+void StorageLifecycle::give_up_unused_cluster() {
+  const auto cluster = loaded_record_.cluster_config;
+  if (cluster != nullptr && membership::is_lone_founder(*cluster) &&
+      loaded_record_.acceptor.cluster_config == nullptr && expects_other_nodes(*config_) &&
+      holds_no_data()) {
+    log_.notice("Giving up the unused cluster " + membership::id_text(cluster->cluster_id) +
+                ", because this node now has seeds");
+    loaded_record_ = {};
+    loaded_record_.must_erase_data = true;
+  }
+}
+
 // Erases the data of a cluster that this node has left, so that it cannot leak into another
 // cluster.
 Result<> StorageLifecycle::erase_former_cluster_data() {
@@ -282,7 +348,7 @@ void StorageLifecycle::delete_saved_trees(uint64_t restored_replicas) {
     return;
   }
   shutdown_marker_.reset();
-  log_.notice("Restored the Merkle trees and key counts of " + std::to_string(restored_replicas) +
+  log_.detail("Restored the Merkle trees and key counts of " + std::to_string(restored_replicas) +
               " partitions; verifying them in the background");
   if (const plugins::Status status = storage::drop_saved_replicas(*engines_.front());
       !status.ok()) {

@@ -87,6 +87,8 @@ class StorageLifecycle {
   Result<> start_read_only(const std::string& error);
   Result<> record_bootstrap_needed(bool is_needed);
   Result<> write_loaded_record() const;
+  bool holds_no_data() const;
+  void give_up_unused_cluster();
   Result<> erase_former_cluster_data();
   Result<> adopt_saved_trees(const sync::BootSituation& situation);
   sync::BootRecord boot_record(Durability durability) const;

@@ -149,6 +149,7 @@ LocalReporter::LocalReporter(const NodeContext& context, const Sources& sources)
   };
   serve(survey::Topic::kStatus, &LocalReporter::answer_status);
   serve(survey::Topic::kHistory, &LocalReporter::answer_history);
+  serve(survey::Topic::kEvents, &LocalReporter::answer_events);
   serve(survey::Topic::kSlowLog, &LocalReporter::answer_slow_log);
   serve(survey::Topic::kColocation, &LocalReporter::answer_colocation);
   serve(survey::Topic::kLoad, &LocalReporter::answer_load);
@@ -175,6 +176,15 @@ void LocalReporter::answer_status(std::string_view, const survey::Respond& respo
 void LocalReporter::answer_history(std::string_view request, const survey::Respond& respond) {
   if (const auto since_ms = codec::decode<uint64_t>(request)) {
     respond(history_.encode_since(*since_ms));
+  }
+}
+
+void LocalReporter::answer_events(std::string_view request, const survey::Respond& respond) {
+  if (const auto count = codec::decode<uint64_t>(request)) {
+    std::vector<report::LogMessage> events = context_.log.recent();
+    std::erase_if(events, [](const report::LogMessage& message) { return !message.is_event; });
+    events.erase(events.begin(), events.end() - std::min<size_t>(*count, events.size()));
+    respond(codec::encode(events));
   }
 }
 
@@ -245,7 +255,10 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
     node.disk_free_bytes = disk.available;
     node.disk_total_bytes = disk.capacity;
   }
-  node.is_disk_full = sources_.storage.worst_fault() == StorageFault::kFull;
+  node.is_disk_full =
+      sources_.storage.worst_fault() == StorageFault::kFull || node.condition.uses_disk_reserve;
+  node.are_disks_full = sources_.health.state().are_disks_full();
+  node.disk_reserve_bytes = context_.shared.disk_reserve_bytes;
   const auto add_setting = [&](const char* name) {
     node.settings[name] = config::find_directive(name)->value.print(config);
   };

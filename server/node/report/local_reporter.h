@@ -51,6 +51,7 @@ class LocalReporter {
 
   void answer_status(std::string_view request, const survey::Respond& respond);
   void answer_history(std::string_view request, const survey::Respond& respond);
+  void answer_events(std::string_view request, const survey::Respond& respond);
   void answer_slow_log(std::string_view request, const survey::Respond& respond);
   void answer_colocation(std::string_view request, const survey::Respond& respond);
   void answer_load(std::string_view request, const survey::Respond& respond);

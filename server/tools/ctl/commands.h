@@ -73,12 +73,18 @@ Ending run_drain(NodeClient& node, Output& out, const std::string& name, bool is
 Ending run_keyspace(NodeClient& node, Output& out, const std::string& action,
                     const std::vector<std::string>& arguments);
 
+/// Returns the space of deleted data to the file system, on one node after another.
+Ending run_compact(NodeClient& node, Output& out);
 /// Compares and repairs all replicas of the given partitions, or of every partition if none is
 /// given. It connects to other members for the partitions that `node` does not hold.
 Ending run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partitions);
 
 /// Backs up the cluster. With an empty name, the cluster chooses one and applies its retention.
 Ending run_backup(NodeClient& node, Output& out, const std::string& name, bool may_be_partial);
+
+/// Writes the report and each node's log, settings and INFO to a new tar file. With an empty path,
+/// the file is named after the time.
+Ending run_support_bundle(NodeClient& node, Output& out, std::string path);
 
 /// Checks the backup `path`, or every backup in the directory `path`, without a server.
 Ending run_verify(Output& out, const std::string& path);

@@ -433,6 +433,8 @@ class CommandLine {
   }
 
   void add_maintenance() {
+    add_remote("compact", "Free the disk space of deleted data now.",
+               [this](NodeClient& node) { return run_compact(node, out_); });
     CLI::App* repair =
         add_remote("repair", "Verify and compare all replicas, and repair them.",
                    [this](NodeClient& node) { return run_repair(node, out_, partitions_); });
@@ -447,6 +449,10 @@ class CommandLine {
     CLI::App* verify = add("verify", "Check that a backup is complete and undamaged.",
                            [this] { return run_verify(out_, name_); });
     verify->add_option("DIR", name_, "One backup, or a whole backup-dir.")->required();
+
+    add_remote("support-bundle", "Collect all nodes' logs and settings in one file.",
+               [this](NodeClient& node) { return run_support_bundle(node, out_, name_); })
+        ->add_option("FILE", name_, "The new file (default: kindred-support-TIME.tar).");
   }
 
   void add_restore() {
@@ -573,8 +579,8 @@ class CommandLine {
     command->get_option("--unchecked")->option_text(" ");
     command->footer(
         "While following, type `compare` or send SIGUSR2 to compare both sides. To\n"
-        "switch, stop the writers, and type `finish` or send SIGUSR1. Until then, TTLs\n"
-        "in Kindred are extended, and only the source expires keys.\n\n" +
+        "switch, stop the writers, and type `finish` or send SIGUSR1. Until then, the\n"
+        "cluster hides expired keys, but does not free their storage.\n\n" +
         command->get_footer());
   }
 

@@ -364,7 +364,8 @@ TEST(Formation, NonMembersDoNotGetTheTagKeys) {
   world.start(stranger);
   ASSERT_TRUE(world.run_until(
       [&] {
-        return world.has_logged(stranger, "auto-join is off; run RING JOIN 127.0.0.2:17000 on");
+        return world.has_logged(stranger,
+                                "auto-join is off; run `kindred-ctl join 127.0.0.2:17000` on");
       },
       2'000));
   world.run_ms(5'000);

@@ -231,7 +231,7 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   world_.restart(3);
   world_.run_ms(20'000);
   EXPECT_TRUE(settles({0, 1, 2})) << "it stays out until it is asked";
-  EXPECT_THAT(std::string(world_.machine(3).waiting_reason()), HasSubstr("RING JOIN"));
+  EXPECT_THAT(std::string(world_.machine(3).waiting_reason()), HasSubstr("kindred-ctl join"));
   const auto invited = world_.request_change(0, change(ChangeKind::kJoin, World::text(3)));
   EXPECT_EQ(world_.change_outcome(0, invited), "ok");
   EXPECT_TRUE(settles({0, 1, 2, 3}));

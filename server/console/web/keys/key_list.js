@@ -11,11 +11,6 @@ export default {
   props: { search: Object, selected: String },
   computed: {
     title: ({ result, $fmt }) => (result ? $fmt.plural(result.rows.length, 'key') + (result.complete ? '' : ' so far') : 'Keys'),
-    progress({ search, result, $fmt }) {
-      if (!search.siblings || !result) return null;
-      const failures = result.unreadable ? ` ${$fmt.plural(result.unreadable, 'key')} could not be read.` : '';
-      return `Checked ${$fmt.plural(result.checked, 'key')} for siblings.${failures}`;
-    },
   },
   created() {
     const { db, match = '', type, siblings } = this.search;
@@ -31,7 +26,7 @@ export default {
     },
   },
   template: `
-    <ui-card class="key-list" :title="title" :subtitle="progress" flush>
+    <ui-card class="key-list" :title="title" flush>
       <ul v-if="result && result.rows.length">
         <li v-for="row in result.rows" :class="{ selected: row.name === selected }">
           <key-link :name="row.name" :params="search" :aria-current="row.name === selected"/>

@@ -1,21 +1,15 @@
 import { batch, command, CommandError } from '../api.js';
-import { hasSiblings } from './versions.js';
 
 const PAGE_KEYS = 50;
 const COUNT_MIN = 200;
 const COUNT_MAX = 5000;
 const PATIENCE_MS = 2000;
 const NAME_BYTES = 8192;
-const DESCRIPTION_BYTES = 64;
 
 /** Iterates over the matching keys of a database, a page at a time. */
 export class KeyScan {
   #db;
   #filter;
-  #siblingsOnly;
-  #candidates = []; // These keys have yet to be checked for siblings.
-  #checked = 0;
-  #unreadable = 0;
   #cursor = null;
   #count = COUNT_MIN;
   #found = new Set(); // SCAN may return a key twice.
@@ -24,8 +18,7 @@ export class KeyScan {
 
   constructor({ db, pattern, type, siblingsOnly }) {
     this.#db = db;
-    this.#siblingsOnly = siblingsOnly;
-    this.#filter = ['MATCH', pattern, ...(type ? ['TYPE', type] : [])];
+    this.#filter = ['MATCH', pattern, ...(type ? ['TYPE', type] : []), ...(siblingsOnly ? ['SIBLINGS'] : [])];
   }
 
   cancel() {
@@ -34,23 +27,18 @@ export class KeyScan {
 
   /**
    * Returns `{rows, complete}`, with a row `{name, type, ttlMs}` for each key so far. It pauses after
-   * PATIENCE_MS, so that a pattern with few matches does not scan a large cluster unasked. A search for
-   * siblings also returns how many keys it has `checked`, and how many were `unreadable`.
+   * PATIENCE_MS, so that a pattern with few matches does not scan a large cluster unasked.
    */
   async more() {
     this.#count = COUNT_MIN;
     const wanted = this.#rows.length + PAGE_KEYS;
     const deadline = performance.now() + PATIENCE_MS;
-    while (!this.#isAtEnd() && this.#found.size < wanted && performance.now() < deadline && !this.#cancelled) {
-      await (this.#candidates.length ? this.#checkCandidates() : this.#step());
+    while (this.#cursor !== '0' && this.#found.size < wanted && performance.now() < deadline && !this.#cancelled) {
+      await this.#step();
     }
     this.#rows = this.#rows.concat(await this.#describe([...this.#found].slice(this.#rows.length, wanted)));
-    const complete = this.#isAtEnd() && this.#rows.length === this.#found.size;
-    return { rows: this.#rows, complete, checked: this.#checked, unreadable: this.#unreadable };
-  }
-
-  #isAtEnd() {
-    return this.#cursor === '0' && this.#candidates.length === 0;
+    const complete = this.#cursor === '0' && this.#rows.length === this.#found.size;
+    return { rows: this.#rows, complete };
   }
 
   async #step() {
@@ -58,23 +46,7 @@ export class KeyScan {
       { db: this.#db, clip: NAME_BYTES });
     this.#cursor = cursor;
     this.#count = names.length < PAGE_KEYS / 2 ? Math.min(this.#count * 4, COUNT_MAX) : this.#count;
-    if (this.#siblingsOnly) this.#candidates = names;
-    else names.forEach((name) => this.#found.add(name));
-  }
-
-  // Each key costs a quorum read, so the batches are small.
-  async #checkCandidates() {
-    const names = this.#candidates.slice(0, PAGE_KEYS).filter((name) => !name.head);
-    const replies = await batch(names.map((name) => ['DINSPECT', name, 'RANGE', 0, 0]), { db: this.#db, clip: DESCRIPTION_BYTES });
-    const errors = replies.filter((reply) => reply instanceof CommandError);
-    const refusal = errors.find(({ code }) => code === 'NOPERM');
-    if (refusal) throw refusal;
-    const checked = replies.length - errors.length;
-    this.#checked += checked;
-    this.#unreadable += this.#candidates.splice(0, PAGE_KEYS).length - checked;
-    replies.forEach((reply, index) => {
-      if (!errors.includes(reply) && hasSiblings(reply)) this.#found.add(names[index]);
-    });
+    names.forEach((name) => this.#found.add(name));
   }
 
   // A key whose type or TTL cannot be read is listed without it. Opening the key shows the error.

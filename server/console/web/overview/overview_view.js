@@ -2,11 +2,12 @@ import { totalHints } from '../cluster.js';
 import { duration } from '../format.js';
 import { link } from '../router.js';
 import DatacenterTable from './datacenter_table.js';
+import EventList from './event_list.js';
 import TrafficCharts from './traffic_charts.js';
 
-/** Shows the server's diagnoses, the main numbers and the recent traffic. */
+/** Shows the server's diagnoses, the main numbers, and the recent traffic and events. */
 export default {
-  components: { DatacenterTable, TrafficCharts },
+  components: { DatacenterTable, EventList, TrafficCharts },
   props: { report: Object },
   computed: {
     hints: ({ report }) => totalHints(report),
@@ -71,5 +72,6 @@ export default {
       </ui-card>
       <datacenter-table v-if="report.datacenters?.length" :sites="report.datacenters"/>
       <traffic-charts v-if="report.member"/>
+      <event-list v-if="report.member"/>
     </div>`,
 };
