@@ -14,8 +14,8 @@ void fields(auto& io, Of<record::ShutdownMarker> auto& marker) {
 
 void fields(auto& io, Of<entropy::SavedKeyCounts> auto& count) {
   io(count.by_siblings, count.by_clock);
-  io.varint(count.live, count.live_bytes, count.written, count.crowded, count.expiring,
-            count.passed_tick);
+  io.varint(count.live, count.live_bytes, count.stored_bytes, count.written, count.crowded,
+            count.expiring, count.passed_tick);
   io.list(count.dying, kNoLimit,
           [&io](auto& expiry) { io.varint(expiry.tick, expiry.keys, expiry.bytes); });
 }
@@ -32,9 +32,9 @@ namespace kindred::record {
 
 namespace {
 
-// The format version. Also increase it if the digest of a key's state or the order of Merkle leaves
-// changes, because that makes saved trees invalid.
-constexpr uint8_t kSaveVersion = 5;
+// The format version. Also increase it if the digest of a key's state, the order of Merkle leaves
+// or the counted size of a key changes, because that makes saved trees invalid.
+constexpr uint8_t kSaveVersion = 6;
 // The marker has its own version, so that a change to the trees does not hide a clean shutdown.
 constexpr uint8_t kMarkerVersion = 3;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);

@@ -94,6 +94,11 @@ void MigrationDriver::start_when_quiet() {
     is_waiting_ = true;
     ports_.edit_cluster_config(
         [self = self_, swept, request = *request_](membership::ClusterConfig* next) {
+          if (next->keeps_expired_data()) {  // A migration copies only the live keys.
+            return Result<>(
+                make_error("ERR keys cannot be moved during a live import; end it as RING REPORT "
+                           "describes, and retry"));
+          }
           return next->keyspaces == request.before && next->flush_stamp == swept &&
                          (!request.colocations || next->placement() == request.placement)
                      ? membership::begin_key_migration(

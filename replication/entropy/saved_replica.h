@@ -21,6 +21,7 @@ struct SavedKeyCounts {
   std::array<uint64_t, 7> by_clock{};
   uint64_t live = 0;
   uint64_t live_bytes = 0;
+  uint64_t stored_bytes = 0;
   uint64_t written = 0;
   uint64_t crowded = 0;
   uint64_t expiring = 0;

@@ -27,6 +27,11 @@ bool ElementExpirer::reaches_all_replicas(uint16_t partition) const {
          core_.topology.replicas_up(partition) == core_.topology.replica_count_of(partition);
 }
 
+/// Returns whether the removals that were postponed in the partition are possible now.
+bool ElementExpirer::may_resume(uint16_t partition) const {
+  return reaches_all_replicas(partition) && !core_.topology.cluster().keeps_expired_data();
+}
+
 /// Returns true if there are several sites, and a majority of the replicas in each is up. A site
 /// that is joining or leaving may hold a renewal without being among the replicas.
 bool ElementExpirer::reaches_every_site(uint16_t partition) const {
@@ -42,8 +47,7 @@ bool ElementExpirer::active() const {
   constexpr uint64_t kSoonMs =
       timing::kSlowTickUs * 3 / 1000;  // This must exceed Shard::kSlowTickMs.
   return !attempts_.empty() || core_.field_expiries.has_due(core_.now_ms + kSoonMs) ||
-         std::ranges::any_of(postponed_,
-                             std::bind_front(&ElementExpirer::reaches_all_replicas, this));
+         std::ranges::any_of(postponed_, std::bind_front(&ElementExpirer::may_resume, this));
 }
 
 void ElementExpirer::tick(Now now) {
@@ -72,7 +76,7 @@ void ElementExpirer::rescan_partitions(Now now) {
     tree_keeper_.rescan(partition);
   }
   std::erase_if(postponed_, [this](uint16_t partition) {
-    const bool is_ready = reaches_all_replicas(partition);
+    const bool is_ready = may_resume(partition);
     if (is_ready) {
       tree_keeper_.rescan(partition);
     }
@@ -89,6 +93,10 @@ void ElementExpirer::examine(bool ok, const KeyRef& key, const core::LocalKeySta
     return has_increments_without_ttl(held.state, now.cluster_ms)
                ? submit(attempts_.at(key.hash), now, Modification::kTidyCounters)
                : finish(key.hash, 0);
+  }
+  if (core_.topology.cluster().keeps_expired_data()) {
+    postponed_.insert(key.partition);
+    return finish(key.hash, 0);
   }
   const core::KeyStats stats = held.stats();
   const bool has_key_expired =

@@ -56,6 +56,7 @@ class ElementExpirer {
   /// Ends the attempt, and examines the key again at `next_ms` unless that is 0.
   void finish(uint64_t key_hash, uint64_t next_ms);
   bool reaches_all_replicas(uint16_t partition) const;
+  bool may_resume(uint16_t partition) const;
   bool reaches_every_site(uint16_t partition) const;
 
   core::ShardCore& core_;
@@ -63,7 +64,7 @@ class ElementExpirer {
   replica::KeySync& key_sync_;
   TreeKeeper& tree_keeper_;
   std::map<uint64_t, Attempt> attempts_;  // By key hash.
-  /// The partitions with retired fields, which are scanned when all their replicas are reachable.
+  /// The partitions with fields that could not be removed, which are scanned once may_resume().
   std::set<uint16_t> postponed_;
   /// When this node may next send a request for a partition that it does not lead.
   std::map<uint16_t, uint64_t> next_reminder_us_;

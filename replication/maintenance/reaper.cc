@@ -93,7 +93,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
     const bool idles = now.mono_us < pass.idles_until_us &&
                        replica.count.dead(now.cluster_ms) == known_dead &&
                        replica.count.crowded() <= pass.crowded_left;
-    if (is_paused || idles) {
+    if ((is_paused || idles) && !reaps_early(partition, now)) {
       return false;
     }
   }
@@ -104,6 +104,20 @@ bool Reaper::is_due(uint16_t partition, Now now) {
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
   return replica.state != core::ReplicaState::kNone && replica.is_counted &&
          (!is_counted || replica.count.dead(now.cluster_ms) != 0 || replica.count.crowded() != 0);
+}
+
+/// Returns whether the disk is full, or dead keys make up most of a partition, as they soon do
+/// under a job queue. Reaping them early lets the disk space and the cost of scans follow the live
+/// keys.
+bool Reaper::reaps_early(uint16_t partition, Now now) {
+  constexpr uint64_t kDeadKeysMin = 32;  // Fewer do not pay for a round.
+  core::ReplicaKeyCounts& count = core_.replicas.at(partition).count;
+  const bool only_tombstones = core_.topology.cluster().keeps_expired_data();
+  uint64_t dead = 0;
+  count.for_each([&](DatabaseId, core::LiveCount& one) {
+    dead += only_tombstones ? one.by_siblings()[0] : one.dead(now.cluster_ms);
+  });
+  return dead >= (core_.storage.uses_reserve ? 1 : count.live(now.cluster_ms) + kDeadKeysMin);
 }
 
 /// Returns whether a cache's partition has gathered enough dead keys, or rested long enough, to pay
@@ -207,8 +221,10 @@ void Reaper::begin(ActiveRound& batch, uint16_t partition, Now now) {
   if (!pass.is_begun) {
     pass = Pass{};
     pass.is_begun = true;
+    pass.is_early = reaps_early(partition, now);
     pass.scanned_us = now.mono_us;
   }
+  batch.is_large = is_cache() || pass.is_early;
   batch.scanner.start(core_, partition, pass.cursor);
 }
 
@@ -225,6 +241,8 @@ void Reaper::read_page(ActiveRound& batch, Now now) {
   core::ScanOptions options{.entries_max = kCacheItemsMax};
   if (!is_cache()) {
     options.work = entropy::BackgroundWork::kReaping;
+  }
+  if (!batch.is_large) {
     options.entries_max = passes_[batch.partition].is_dense ? kItemsMax : kPageEntriesMax;
   }
   batch.deadline_us = now.mono_us + kAnswerWithinUs;
@@ -290,8 +308,9 @@ bool Reaper::is_full(const ActiveRound& batch) const {
   if (batch.folds.size() >= kItemsMax) {
     return true;
   }
-  return is_cache() ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kCacheItemBytesMax
-                    : batch.items.size() >= kItemsMax;
+  return batch.is_large
+             ? batch.items.size() >= kCacheItemsMax || batch.item_bytes >= kCacheItemBytesMax
+             : batch.items.size() >= kItemsMax;
 }
 
 /// Returns how long a tombstone is kept.
@@ -317,14 +336,18 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const core::VisitedKey& key, 
   if (mark.live) {
     dead_since_ms =
         mark.expiry_time_ms == 0 ? UINT64_MAX : std::max(dead_since_ms, mark.expiry_time_ms);
+    if (core_.topology.cluster().keeps_expired_data()) {
+      dead_since_ms = std::max(dead_since_ms, now.cluster_ms + 1);
+    }
   }
+  Pass& pass = passes_[entry.key.partition];
   const uint64_t kept_ms =
-      mark.live ? core::expired_grace_ms(core_.config) : grace_ms(entry.key, state);
+      std::min(mark.live ? core::expired_grace_ms(core_.config) : grace_ms(entry.key, state),
+               pass.is_early ? core::kEarlyGraceMs : UINT64_MAX);
   const uint64_t due_ms =
       dead_since_ms > UINT64_MAX - kept_ms ? UINT64_MAX : dead_since_ms + kept_ms;
   const bool is_drop = due_ms <= now.cluster_ms;
   if (!is_drop) {
-    Pass& pass = passes_[entry.key.partition];
     pass.next_due_ms = std::min(pass.next_due_ms, due_ms);
     pass.in_grace += dead_since_ms <= now.cluster_ms && kept_ms > core::kEvictedGraceMs ? 1 : 0;
   }

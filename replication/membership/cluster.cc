@@ -115,6 +115,12 @@ const Member* only_member(const ClusterConfig& config, const auto& matches) {
 
 }  // namespace
 
+std::string_view ClusterConfig::unfinished_import() const {
+  const auto found =
+      std::ranges::find(settings, std::string_view(kUnfinishedImport), &CommittedSetting::name);
+  return found != settings.end() ? found->value : std::string_view();
+}
+
 const Member* ClusterConfig::find_member(NodeId id) const {
   const auto found = std::ranges::find(members, id, &Member::id);
   return found == members.end() ? nullptr : &*found;

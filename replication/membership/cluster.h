@@ -112,6 +112,9 @@ struct CommittedUser {
   friend bool operator==(const CommittedUser&, const CommittedUser&) = default;
 };
 
+/// The directive behind ClusterConfig::unfinished_import().
+inline constexpr char kUnfinishedImport[] = "unfinished-import";
+
 /// The value that CONFIG SET gave a cluster-wide directive. It overrides a node's own
 /// configuration.
 struct CommittedSetting {
@@ -219,6 +222,10 @@ struct ClusterConfig {
 
   /// Returns whether the members may use the messages and stored formats that `version` added.
   bool supports(ProtocolVersion version) const { return protocol_version >= version; }
+  /// Returns the source of an unfinished live import, or an empty string. While there is one,
+  /// expired data must be kept, because the import may still renew it (docs/design/tools.md).
+  std::string_view unfinished_import() const;
+  bool keeps_expired_data() const { return !unfinished_import().empty(); }
   /// Returns the member, or null. The pointer is valid until this object is changed or moved.
   const Member* find_member(NodeId id) const;
   /// Returns the first member with this address. One that is down may share it with another.

@@ -78,6 +78,8 @@ class Procedure {
   /// own its values.
   [[nodiscard]] virtual Status resume(ProcedureKeys& keys, Outcome* outcome) = 0;
   virtual ProcedurePosition position() const { return {}; }
+  /// Whether the procedure sees expired keys and fields as live, and may store past expiry times.
+  virtual bool ignores_expiry() const { return false; }
   /// Ends the procedure instead of resume(), because it would overtake an earlier command. It sets
   /// `outcome` so that the client's node sends it again. Only a procedure in a pipeline needs this.
   virtual void give_back(Outcome* /*outcome*/) {}

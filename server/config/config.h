@@ -95,6 +95,7 @@ struct Config {
   uint32_t log_groups = 1;
   bool auto_colocation = true;
   uint64_t auto_colocation_bytes_max = uint64_t{1} << 30;
+  std::string unfinished_import;
   uint32_t replicas = 3;
   uint32_t read_quorum = kMajorityQuorum;
   uint32_t write_quorum = kMajorityQuorum;
@@ -120,6 +121,7 @@ struct Config {
   uint32_t workers = 0;
   /// If this is 0, the node replaces it at startup with a size derived from the available memory.
   uint64_t memory_budget_bytes = 0;
+  uint64_t disk_reserve_bytes = 0;
   uint32_t maxclients = 10000;
   uint64_t proto_max_bulk_len_bytes = 512ULL << 20;
   uint64_t request_memory_limit_bytes = 0;  // 0 derives the limit from the memory budget.

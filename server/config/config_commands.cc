@@ -85,7 +85,8 @@ std::string value_of(const Directive& directive, const Config& config) {
 /// file.
 bool is_kept_elsewhere(const Directive& directive, const Config& config) {
   const auto secret = secret_member(directive.name);
-  return secret != nullptr && ((config.*secret).is_external || !(config.*secret).file.empty());
+  return directive.name == membership::kUnfinishedImport ||
+         (secret != nullptr && ((config.*secret).is_external || !(config.*secret).file.empty()));
 }
 
 std::string line_of(const Directive& directive, const Config& config) {

@@ -18,6 +18,7 @@
 #include "protocol/resp/ascii.h"
 #include "replication/base/text.h"
 #include "replication/keyspace/keyspace_parser.h"
+#include "replication/membership/cluster.h"
 #include "replication/ports/large_ports.h"
 #include "server/access/users.h"
 #include "server/config/config.h"
@@ -100,6 +101,14 @@ Result<> set_name(Config& config, Words words) {
     return must_be("up to 64 letters, digits, '.', '_' or '-'", words);
   }
   config.*Member = words[0];
+  return {};
+}
+
+Result<> set_unfinished_import(Config& config, Words words) {
+  if (words.size() != 1 || words[0].size() > membership::kNameBytesMax) {
+    return must_be("an address of up to 255 bytes", words);
+  }
+  config.unfinished_import = words[0];
   return {};
 }
 
@@ -698,6 +707,10 @@ constexpr Directive kDirectives[] = {
      "Size at which automatically colocated keys are spread again, counting 1kb extra for each key. Keys are colocated "
      "only up to a quarter of it. CONFIG SET changes it for the whole cluster.",
      kSize<&Config::auto_colocation_bytes_max, 1>},
+    {"unfinished-import", "HOST:PORT", "", kCluster,
+     "Source of a live import, which `kindred-ctl import --follow` sets and clears. Meanwhile, expired data is hidden "
+     "as usual, but not removed. It has no effect in a file.",
+     {set_unfinished_import, print_text<&Config::unfinished_import>}},
     {"pipeline-order", "partition|strict", "partition", kRuntime,
      "Whether a connection's commands take effect in order within each log group, or over all keys. "
      "With `strict`, the commands that arrive together run as one transaction, which is slower across groups.",
@@ -733,7 +746,8 @@ constexpr Directive kDirectives[] = {
      "How long a request waits for its quorum without progress.", kNumber<&Config::request_timeout_ms, 1, 3'600'000>},
     {"tombstone-grace-ms", "MILLISECONDS", "86400000", kRuntime,
      "Minimum age at which tombstones are removed, once all replicas agree. Expired keys qualify after at most one "
-     "minute. Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "
+     "minute, and all dead keys after five seconds if they outnumber the live ones or the disk is full. "
+     "Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "
      "higher values only save work.", kNumber<&Config::tombstone_grace_ms, 0, 31'536'000'000>},
     {"anti-entropy-interval-ms", "MILLISECONDS", "10000", kRuntime,
      "Interval at which replicas compare their Merkle trees and repair differences. Use 0 to disable this; "
@@ -761,6 +775,10 @@ constexpr Directive kDirectives[] = {
     {"proto-max-bulk-len", "SIZE", "512mb", kRuntime,
      "Maximum size of a value or argument, up to 1022mb.",
      {set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>}},
+    {"disk-reserve", "SIZE", "0", kRuntime,
+     "Free disk space that is kept for deleting data. Commands that add data fail with OOM if a quorum would have to "
+     "use it. Use 0 for a fifth of the disk, but at most 4gb, and at most 256mb more than the node's data.",
+     kSize<&Config::disk_reserve_bytes, 0>},
     {"request-memory-limit", "SIZE", "0", kRuntime,
      "Maximum size of the replies, intermediate results, queued commands and uncommitted writes of one command, script "
      "or transaction, not counting its largest single value. A larger request fails and changes nothing. Use 0 for a "

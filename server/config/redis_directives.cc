@@ -101,8 +101,7 @@ constexpr RedisDirective kRedisDirectiveGroups[] = {
      "replace it with 'announce-port'", "0", is_enabled},
     {"rdma-port", "RDMA is not supported; connect through TCP or a Unix socket instead", "0",
      is_enabled},
-    {"import-mode", "expiry cannot be suspended; use 'kindred-ctl import --follow' instead", "no",
-     is_enabled},
+    {"import-mode", "use 'kindred-ctl import --follow' instead", "no", is_enabled},
     {"client-default-resp", "connections start with RESP2; make the clients send HELLO 3 instead",
      "2", is_resp3},
 

@@ -122,7 +122,7 @@ void memory_section(const NodeMetrics& node, Writer& out) {
   const ProcessMetrics process = process_metrics();
   const CacheSettings cache = node.config->cache;
   const config::MemoryPlan plan = config::memory_plan(*node.config);
-  const uint64_t data_bytes = node.sum(&EngineStats::data_bytes);
+  const uint64_t data_bytes = node.sum(&WorkerMetrics::stored_bytes);
   const uint64_t lua_bytes = node.sum(&WorkerMetrics::lua_bytes);
   const uint64_t overhead_bytes = node.startup_bytes + node.client_bytes;
   // Monitoring tools compare used_memory with maxmemory, so it must be what that limit applies to.
@@ -142,7 +142,8 @@ void memory_section(const NodeMetrics& node, Writer& out) {
             ratio(100 * process.resident_bytes, process.resident_peak_bytes) + "%");
   out.field("used_memory_overhead", overhead_bytes);
   out.field("used_memory_startup", node.startup_bytes);
-  out.gauge("used_memory_dataset", data_bytes, "Size of the keys and values in the storage engine.",
+  out.gauge("used_memory_dataset", data_bytes,
+            "Estimated size of the stored keys and values, before compression.",
             "kindred_data_bytes");
   out.field("used_memory_dataset_perc",
             ratio(100 * std::min(data_bytes, process.used_bytes), process.used_bytes) + "%");
@@ -243,6 +244,8 @@ void persistence_section(const NodeMetrics& node, Writer& out) {
             "Disk space used by the storage engine.");
   out.gauge("disk_free_bytes", node.disk_free_bytes,
             "Available space on the file system of the data directory.");
+  out.gauge("disk_reserve_bytes", node.disk_reserve_bytes,
+            "Free space below which the disk counts as full.");
   out.gauge("disk_total_bytes", node.disk_total_bytes,
             "Size of the file system of the data directory, or 0 if it is unknown.");
   out.counter("storage_failed_writes", &WorkerMetrics::failed_writes,
@@ -269,7 +272,7 @@ void persistence_section(const NodeMetrics& node, Writer& out) {
               "Deleted or rewritten large keys whose pages have been erased.");
   out.field("storage_status", storage_word(node.storage_fault));
   out.metric("kindred_storage_in_trouble", node.storage_fault != StorageFault::kNone,
-             "1 while the storage engine is rejecting writes, otherwise 0.");
+             "1 while the disk is full or the storage engine is rejecting writes, otherwise 0.");
   out.field("storage_error", node.storage_error);
 }
 

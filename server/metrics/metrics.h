@@ -69,6 +69,7 @@ struct WorkerMetrics {
   std::array<KeyMetrics, kDatabases> databases{};  // Indexed by database number.
   uint64_t expired_keys = 0;
   uint64_t live_bytes = 0;
+  uint64_t stored_bytes = 0;
   uint64_t lua_bytes = 0;
   uint64_t input_bytes_max = 0;  // The largest current input buffer of any client.
   uint64_t output_bytes_max = 0;
@@ -184,6 +185,7 @@ struct NodeMetrics {
   StorageFault storage_fault = StorageFault::kNone;
   std::string storage_error;  // The storage engine's error message.
   uint64_t disk_free_bytes = 0;
+  uint64_t disk_reserve_bytes = 0;
   uint64_t disk_total_bytes = 0;
   SaveMetrics saves;
   BackupMetrics backups;

@@ -123,6 +123,10 @@ Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Setti
         for (const auto& setting : shared) {
           config::commit_setting(changed, setting.first, next);
         }
+        if (next->keeps_expired_data() && next->key_migration.is_under_way()) {
+          return Result<>(
+              make_error("TRYAGAIN an import cannot begin until the key migration has ended"));
+        }
         return Result<>();
       },
       [this, requester, local](const Result<uint64_t>& epoch) {

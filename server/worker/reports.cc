@@ -18,6 +18,7 @@ void add_keys(core::LiveCount& count, uint8_t number, uint64_t now_ms,
               metrics::WorkerMetrics* metrics) {
   metrics->databases[number].add(
       {count.live(now_ms), count.expiring(now_ms), count.time_left_ms(now_ms)});
+  metrics->stored_bytes += count.stored_bytes();
   for (size_t i = 0; i < metrics->by_siblings.size(); ++i) {
     metrics->by_siblings[i] += count.by_siblings()[i];
     metrics->by_clock[i] += count.by_clock()[i];
@@ -40,7 +41,7 @@ std::string_view state_name(core::ReplicaState state) {
 void add_ring_metrics(const session::RingMetrics& other, session::RingMetrics* sum) {
   sum->transfers.insert(sum->transfers.end(), other.transfers.begin(), other.transfers.end());
   sum->repairs.insert(other.repairs.begin(), other.repairs.end());
-  sum->copies += other.copies;
+  sum->replica_bytes.insert(other.replica_bytes.begin(), other.replica_bytes.end());
   sum->data_bytes += other.data_bytes;
   for (const report::HeldHints& theirs : other.hints) {
     const auto ours = std::ranges::find(sum->hints, theirs.target, &report::HeldHints::target);
@@ -130,19 +131,22 @@ metrics::WorkerMetrics metrics_of(Worker& worker) {
 
 session::RingMetrics ring_metrics_of(Worker& worker) {
   session::RingMetrics metrics;
-  if (worker.engine().capabilities().thread_bound || worker.index() == 0) {
-    // Some engines report a data size of 0 until they first flush to disk. Use their memory usage
-    // in that case.
-    const plugins::EngineStats stats = worker.engine().stats();
-    metrics.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
-  }
   if (!worker.driver()) {
     return metrics;
   }
   shard::Shard& shard = worker.driver()->shard();
-  metrics.copies = shard.replicas().count(core::ReplicaState::kBootstrapped);
+  for (uint32_t p = 0; p < shard.replicas().size(); ++p) {
+    const auto partition = static_cast<PartitionIndex>(p);
+    core::LocalReplica& replica = shard.replicas().at(partition);
+    uint64_t bytes = 0;
+    replica.count.for_each(
+        [&](DatabaseId, core::LiveCount& count) { bytes += count.stored_bytes(); });
+    metrics.data_bytes += replica.state != core::ReplicaState::kNone ? bytes : 0;
+    if (replica.state == core::ReplicaState::kBootstrapped && replica.is_counted) {
+      metrics.replica_bytes[partition] = bytes;
+    }
+  }
   for (const shard::Transfer& transfer : shard.transfers()) {
-    metrics.copies += 1;
     metrics.transfers.push_back({transfer.partition, state_name(transfer.state), transfer.source,
                                  transfer.keys, transfer.bytes});
   }

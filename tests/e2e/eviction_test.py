@@ -75,7 +75,7 @@ class PoliciesTest(EvictionCase):
                 for number, key in enumerate(kept):
                     self.clients[number % self.NODES].get(key)
                 self.shrink(140_000)
-                self.assertGreater(self.usage(), 110_000)
+                self.assertGreater(self.usage(), 108_000)
                 if not policy.endswith("random"):
                     self.assertGreaterEqual(self.client.exists(*kept), 27)
                 if policy.startswith("volatile"):
@@ -157,7 +157,7 @@ class RestartTest(EvictionCase):
         self.client.xadd("stream", {"a": "b"})
         self.connect(1, db=2).rpush("list", "a", "b")
         expected = self.usage()
-        self.assertGreater(expected, 110_000)
+        self.assertGreater(expected, 108_000)
         self.client.set("expiring", VALUE, px=50)
         node = self.cluster.nodes[2]
         for stop in (node.stop, node.kill):

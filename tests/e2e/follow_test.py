@@ -1,21 +1,21 @@
 """kindred-ctl import --follow. KINDRED_REDIS74, KINDRED_REDIS8 and KINDRED_VALKEY9 name further sources."""
 
 import contextlib
+import json
 import os
 import select
+import signal
 import socket
 import socketserver
 import threading
 import time
 import unittest
 
-from harness.cluster import Cluster
-from harness.following import Import, Source, differences, fill, raw_client, run_all, writing
+from harness.cluster import Cluster, redis_cli
+from harness.following import NEWER_SOURCES, Import, Source, differences, fill, raw_client, run_all, writing
 from harness.process import free_port
 from harness.relay import Relay
 from harness.wait import wait_for_time, wait_until
-
-NEWER_SOURCES = [os.environ[name] for name in ("KINDRED_REDIS74", "KINDRED_REDIS8", "KINDRED_VALKEY9") if name in os.environ]
 
 
 def load_library(name):
@@ -75,6 +75,10 @@ class FollowTest(unittest.TestCase):
 
     def assert_equal_contents(self, databases=range(16)):
         self.assertEqual(list(differences(self.source.port, self.node.port, databases))[:3], [])
+
+    def problems(self):
+        report = json.loads(redis_cli(self.node.port, "--json", "RING", "REPORT"))
+        return {problem["code"]: problem for problem in report["problems"]}
 
     def libraries(self):
         return sorted(library[1] for library in self.target.execute_command("FUNCTION", "LIST"))
@@ -146,6 +150,69 @@ class FollowTest(unittest.TestCase):
             self.source.run(*(command for i in range(700) for command in (f"HSET big f{i} 1", f"HEXPIRE big 1000 FIELDS 1 f{i}")))
             self.check_late_renewals("HPEXPIREAT {} {} FIELDS 1 f", "HEXPIRE {} 1000 FIELDS 1 f")
 
+    def test_an_abandoned_import_has_true_ttls_and_is_reported(self):
+        self.node.stop()
+        self.node.start(["--rename-command", "EVAL", ""])
+        self.node.wait_ready()
+        self.source.run("SET long 1 PXAT 4102444800123")
+        tool = self.caught_up()
+        self.source.run("SET short 1 PX 1000", "WAIT 1 60000")
+        os.kill(tool.pid, signal.SIGHUP)
+        tool.wait_for_exit()
+        self.assertEqual(self.target.pexpiretime("long"), 4102444800123)
+        wait_until(lambda: not self.target.exists("short"), 30, "the key expires")
+        self.assertIn(f"import --follow 127.0.0.1:{self.source.port} --detach", self.problems()["import-unfinished"]["remedy"])
+        self.assertIn("during a live import", str(run_all(self.target, ["KEYSPACE SET l* TOGETHER 0"])))
+        self.target.flushall()
+        self.follow("--detach").result()
+        self.assertNotIn("import-unfinished", self.problems())
+
+    def test_an_import_starts_again_if_expired_data_was_not_kept(self):
+        tool = self.caught_up()
+        self.target.config_set("unfinished-import", "")
+        self.source.run("INCR n")
+        self.assertIn("unfinished-import is not set", tool.result(1)["error"])
+        self.detach(self.caught_up())
+        self.assertEqual((self.source.client.info()["sync_full"], self.target.get("n")), (2, b"1"))
+
+    def test_keys_that_expired_before_the_import_or_a_flush_are_not_revived(self):
+        run_all(self.target, ["SET before 7 PX 20", "SADD set old", "PEXPIRE set 20"])
+        wait_until(lambda: not self.target.exists("before", "set"), 30, "the keys expire")
+        tool = self.caught_up()
+        self.source.run("INCR before", "SADD set new", "SELECT 1", "SET flushed 7 PX 500", "WAIT 1 60000")
+        tool.pause()
+        self.source.run("FLUSHDB", "INCR flushed")
+        wait_until(lambda: not raw_client(self.node.port, 1).exists("flushed"), 30, "the key expires")
+        tool.resume()
+        self.detach(tool)
+        self.assert_equal_contents()
+
+    def test_late_writes_reach_expired_data_across_log_groups_and_restarts(self):
+        cluster = self.enterContext(Cluster(3, {"storage-engine": "rocksdb", "log-groups": 4, "tombstone-grace-ms": 1, "anti-entropy-interval-ms": 200}))
+        self.node = cluster.nodes[0]
+        self.target, other = raw_client(self.node.port), raw_client(self.node.port, 9)
+        writes = {"n": "INCR n", "text": "APPEND text " + "x" * 70_000, "list": "RPUSH list" + " a" * 600, "hash": "HINCRBY hash f 1",
+                  "zset": "ZINCRBY zset 1 m", "stream": "XADD stream * f v"}
+        self.source.run(*writes.values(), "XGROUP CREATE stream g 0")
+        tool = self.caught_up()
+        run_all(other, ["HSET h f 1 g 2 gone 3", "HPEXPIRE h 1 FIELDS 2 f gone"])
+        self.source.run(*(f"PEXPIRE {key} 2000" for key in writes), "WAIT 1 60000")
+        tool.pause()
+        self.source.run(*writes.values(), *(f"PERSIST {key}" for key in writes), "XREADGROUP GROUP g c STREAMS stream >")
+        cluster.stop()
+        cluster.start()
+        wait_until(lambda: not self.target.exists(*writes), 30, "clients see the keys expire")
+        tool.resume()
+        tool.wait_for_writes(self.source)
+        self.assertLess(self.target.execute_command("XPENDING", "stream", "g", "-", "+", 1)[0][2], 600_000, "the idle time")
+        late = ["CLIENT IGNORE-EXPIRY ON", "HLEN h", "MULTI", "HPERSIST h FIELDS 1 f", "EXEC", "HLEN h", "CONFIG SET notify-keyspace-events Eh"]
+        self.assertEqual(run_all(other, late), [b"OK", 1, b"OK", b"QUEUED", [[1]], 2, b"OK"])
+        events = self.enterContext(self.target.pubsub(ignore_subscribe_messages=True))
+        events.subscribe("__keyevent@9__:hexpired")
+        self.detach(tool)
+        self.assert_equal_contents([0])
+        wait_until(events.get_message, 60, "the other field is removed")
+
     def test_data_that_expires_at_a_paused_source_is_no_difference(self):
         for program in ("redis-server", *NEWER_SOURCES):
             self.source = self.start_source(program=program)
@@ -212,6 +279,7 @@ class FollowTest(unittest.TestCase):
         self.target.set("mine", 1)
         self.assertIn("already has keys", self.follow().result(1)["error"])
         self.assertEqual(self.target.keys(), [b"mine"])
+        self.assertNotIn("import-unfinished", self.problems())
         self.detach(self.follow("--overwrite"))
         self.assert_equal_contents()
 
@@ -230,7 +298,9 @@ class FollowTest(unittest.TestCase):
             tools.append(self.caught_up(source=shard.port))
             shard.run(f"SET {{{key}}}old 1", "FLUSHALL", f"SET {key} 1", "WAIT 1 60000")
         for tool in tools:
+            self.assertIn("import-unfinished", self.problems())
             tool.finish()
+        self.assertNotIn("import-unfinished", self.problems())
         self.assertEqual(sorted(self.target.keys()), [b"bar", b"foo"])
 
     def test_an_unsupported_command_is_reported_and_never_skipped(self):

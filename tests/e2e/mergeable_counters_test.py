@@ -262,7 +262,7 @@ class OneSiteTest(unittest.TestCase):
             client = connect(cluster.nodes[0])
         total = repeat_during(lambda: wait_until(is_folded, TIMEOUT_S, "the writers are folded"), add)[-1]
         self.assertEqual([client.get("c:n"), client.hget("c:h", "f")], [str(total)] * 2)
-        wait_until(lambda: client.memory_usage("c:n") < 400 and metric(cluster.nodes, "reap_rounds"), TIMEOUT_S, "it is small")
+        wait_until(lambda: client.memory_usage("c:n") < 312 and metric(cluster.nodes, "reap_rounds"), TIMEOUT_S, "it is small")
 
     def test_a_flush_removes_a_busy_counter(self):
         cluster = WanCluster({"east": 1, "west": 1}, 20, {"ring-partitions": 16})

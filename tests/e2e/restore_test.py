@@ -117,6 +117,17 @@ class TransferTest(RestoreCase):
         self.assertEqual([connect(target).evalsha(script, 0), connect(target).fcall("f", 0)], [7, 1])
         self.assertEqual(connect(target, username="reader", password="password").get("job:1"), "moved")
 
+    def test_evictions_fail_a_restore(self):
+        self.start_source(1)
+        self.client.mset({number: "x" * 100_000 for number in range(40)})
+        self.back_up()
+        target = self.new_node({"maxmemory": "2mb", "maxmemory-policy": "allkeys-lru"})
+        self.assertRegex(restore(target, self.backup, exit_code=1), r"has evicted \d+ keys so far; raise maxmemory")
+        wait_until(lambda: connect(target).info()["used_memory"] <= 2 << 20, 30, "the evictions end")
+        connect(target).config_set("maxmemory", 0)
+        restore(target, self.backup, "--existing", "replace")
+        self.assert_restored(target)
+
     def test_writes_that_exist_only_as_hints_are_restored(self):
         nodes = self.start_source(3, {"replicas": 1, "read-quorum": 1, "write-quorum": 1, "sloppy-quorum": "yes"})
         placement = Placement(self.source)

@@ -124,6 +124,81 @@ TEST(ReapScenarios, LateFrameDoesNotRestoreADeletedKey) {
   EXPECT_FALSE(has(world.peer(1), key));
 }
 
+TEST(ReapScenarios, TombstonesAreReapedEarlyOnceTheyOutnumberTheLiveKeys) {
+  World world(1, /*nodes=*/3);
+  const auto change = [&world](OpKind kind, uint32_t begin, uint32_t end) {
+    for (uint32_t number = begin; number < end; ++number) {
+      submit(world, 1, kind, world.key(number));
+    }
+    world.pass_ms(6000);
+    reap(world);
+  };
+  change(OpKind::kSet, 0, 100);
+  Operation wait;
+  wait.kind = OpKind::kWaitForReplicas;
+  wait.key = world.key(0);
+  wait.replicas_wanted = 2;
+  wait.context.covered.add_dot(held(world.peer(1), wait.key).siblings.front().dot);
+  change(OpKind::kModify, 0, 40);
+  EXPECT_EQ(metrics(world, 3).reaped_keys, 0U);
+  change(OpKind::kModify, 40, 90);
+  EXPECT_EQ(metrics(world, 3).reaped_keys, 90U);
+
+  // A write that has left no trace still counts as replicated.
+  world.peer(1).shard().submit(2, wait, world.now);
+  world.pass_ms(900);
+  EXPECT_EQ(world.peer(1).outcomes.at(2).integer, 2);
+}
+
+TEST(ReapScenarios, AReplicaWithoutRoomTakesOnlyDeletions) {
+  World world(1, /*nodes=*/3);
+  world.peer(3).shard().set_deleting_only(true);
+  for (uint32_t number = 0; number < 30; ++number) {
+    if (number % 3 != 1) {
+      world.peer(3).hold(world.key(number), old_value(world), world.now);
+    }
+    const State larger = world.state(9, kLongAgoMs + 9, "a value that takes more space");
+    for (NodeId id = 1; id <= 2; ++id) {
+      world.peer(id).hold(world.key(number), number % 3 == 0 ? tombstone(world) : larger,
+                          world.now);
+    }
+  }
+  world.peer(3).shard().start_anti_entropy(world.now);
+  world.settle();
+  for (uint32_t number = 0; number < 30; ++number) {
+    EXPECT_EQ(held(world.peer(3), world.key(number)).siblings.size(), number % 3 == 2 ? 1U : 0U);
+  }
+  world.peer(3).shard().set_deleting_only(false);
+  exchange(world);
+  EXPECT_TRUE(has(world.peer(3), world.key(1)));
+}
+
+TEST(ReapScenarios, HintsForAReplicaWithoutRoomDoNotBlockReapingForGood) {
+  World world(17, /*nodes=*/3);
+  hold_everywhere(world, world.key(1), tombstone(world));
+  world.peer(3).shard().set_deleting_only(true);
+  submit(world, 2, OpKind::kSet, world.key(2));
+  world.pass_ms(5000);
+  EXPECT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
+  world.pass_ms(40'000);
+  reap(world);
+  EXPECT_FALSE(has(world.peer(3), world.key(1)));
+}
+
+TEST(ReapScenarios, AHintStaysWhileABackupMakesItsCheckpoints) {
+  World world(17, /*nodes=*/3);
+  shard::Shard& holder = world.peer(2).shard();
+  holder.set_alive(3, false, world.now);
+  submit(world, 2, OpKind::kSet, world.key(2));
+  holder.set_alive(3, true, world.now);
+  holder.pause_procedures({1, 2, 3});
+  world.pass_ms(200);
+  EXPECT_EQ(holder.hints().pending_count(), 1U);
+  holder.resume_procedures();
+  world.pass_ms(10'000);
+  EXPECT_EQ(holder.hints().pending_count(), 0U);
+}
+
 // A replica that has reaped a tombstone does not take it back from one that has not.
 TEST(ReapScenarios, ReapedTombstoneIsNotStoredAgain) {
   World world(2, /*nodes=*/3);
@@ -411,6 +486,25 @@ TEST(ReapScenarios, ReapsExpiredKeysButNotLiveOnes) {
     EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).count.dead(world.now.cluster_ms),
               0U);
   }
+}
+
+TEST(ReapScenarios, ExpiredKeysAreKeptWhileAnyReplicaKnowsOfAnImport) {
+  World world(8, /*nodes=*/3);
+  State expired = old_value(world);
+  expired.siblings[0].expire_at_ms = kLongAgoMs + 1000;
+  hold_everywhere(world, world.key(1), expired);
+  for (const char* source : {"redis:6379", ""}) {
+    ++world.cluster_config.epoch;
+    world.cluster_config.settings = {{membership::kUnfinishedImport, source}};
+    const auto config = std::make_shared<membership::ClusterConfig>(world.cluster_config);
+    for (NodeId id = 3; id >= 1; --id) {
+      EXPECT_TRUE(has(world.peer(id), world.key(1))) << source << " at node " << id;
+      world.peer(id).shard().set_cluster(config, core::ReplicaState::kBootstrapped, world.now);
+      pass(world, 120'000);
+      reap(world);
+    }
+  }
+  EXPECT_FALSE(has(world.peer(1), world.key(1)));
 }
 
 // Expired values take up space, so they are reaped sooner than tombstones. A replica is scanned at

@@ -118,14 +118,16 @@ StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
 /// its start, but a key that expired before it was locked must stay expired, because other requests
 /// may have seen it expire.
 uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
-  return std::max(time_.now_ms, key.expired_ms);
+  return time_.now_ms == kBeforeAnyExpiryMs ? time_.now_ms : std::max(time_.now_ms, key.expired_ms);
 }
 
 types::StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
   types::StagingContext staging = term_.staging_for(
       key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.earliest_now_ms)});
   staging.actor = key.above.actor;
-  staging.stamp_above = std::max(staging.stamp_above, key.above.stamp);
+  staging.rewound_ms = time_.now_ms == kBeforeAnyExpiryMs ? now_.cluster_ms - time_.now_ms : 0;
+  staging.stamp_above =
+      std::max({staging.stamp_above, key.above.stamp, stamp_at_ms(staging.clock_ms())});
   return staging;
 }
 
@@ -171,7 +173,7 @@ Outcome StagedTransaction::run(const Operation& operation) {
   result_.reset();
   ++operations_;
   key.is_used = true;
-  if (key.expired_ms > time_.now_ms) {
+  if (now_ms_for(key) > time_.now_ms) {
     // Remove the versions that expired after the transaction started but before the key was locked.
     // The caller checks TTLs against the start time, and would treat them as live.
     const auto is_expired = [&, expiry = ExpiryTimes(outcome.state)](const Sibling& sibling) {

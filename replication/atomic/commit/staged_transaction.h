@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "replication/atomic/leader/term_state.h"
+#include "replication/causal/field_ttl.h"
 
 namespace kindred::atomic {
 
@@ -29,6 +30,8 @@ class StagedTransaction {
   std::optional<Outcome> error() const;
   /// Returns true if error() is due to damaged data that is being repaired.
   bool awaits_repair() const { return term_.core.store.damage().is_repairing(failed_key_); }
+  /// The time of a transaction that ignores expiry.
+  static constexpr uint64_t kBeforeAnyExpiryMs = kRetiredFieldMs + 1;
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 

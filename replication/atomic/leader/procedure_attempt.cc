@@ -150,7 +150,8 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
       phase_ = Phase::kLocking;
       return std::nullopt;
     case Phase::kLocking:
-      staged_.set_time(term_.advance_time(now));
+      staged_.set_time(procedure_->ignores_expiry() ? StagedTransaction::kBeforeAnyExpiryMs
+                                                    : term_.advance_time(now));
       phase_ = Phase::kRunning;
       [[fallthrough]];
     case Phase::kRunning:

@@ -51,7 +51,58 @@ size_t histogram_bucket(size_t size) {
   return size == 0 ? 0 : std::min<size_t>(1 + std::bit_width(size - 1), kLast);
 }
 
+/// Estimates the memory of a value in Redis, which packs lists, streams and small collections. It
+/// stores their numbers in binary, and the field names of a stream only once. A KeySize does not
+/// show the contents, so the first bytes of each element are assumed to shrink that much.
+uint64_t bytes_in_redis(const KeySize& size) {
+  struct Packing {
+    uint64_t framing;    // The bytes of each element that only Kindred stores.
+    uint64_t overhead;   // The bytes that only Redis stores.
+    uint64_t shrinking;  // The number of bytes that shrink.
+    uint64_t percent;    // What is left of them.
+    uint64_t elements_max = UINT64_MAX;
+  };
+  const auto packed = [&size](const Packing& packing) {
+    constexpr uint64_t kTableBytesPerElement = 16;
+    const uint64_t count = size.elements;
+    if (count > packing.elements_max) {
+      return size.bytes + count * kTableBytesPerElement;
+    }
+    const uint64_t data = size.bytes - std::min(size.bytes, count * packing.framing);
+    const uint64_t shrinking = std::min(data, count * packing.shrinking);
+    return count * packing.overhead + shrinking * packing.percent / 100 + data - shrinking;
+  };
+  switch (size.type) {
+    case kTypeSet:
+      return packed(
+          {.framing = 0, .overhead = 0, .shrinking = 20, .percent = 42, .elements_max = 512});
+    case kTypeHash:
+      return packed(
+          {.framing = 1, .overhead = 2, .shrinking = 40, .percent = 50, .elements_max = 512});
+    case kTypeSortedSet:
+      return packed(
+          {.framing = 8, .overhead = 3, .shrinking = 20, .percent = 50, .elements_max = 128});
+    case kTypeList:
+      return packed({.framing = 1, .overhead = 1, .shrinking = 20, .percent = 50});
+    case kTypeStream:
+      return packed({.framing = 18, .overhead = 5, .shrinking = 192, .percent = 22});
+    default:
+      return size.bytes;
+  }
+}
+
 }  // namespace
+
+uint64_t live_bytes_of(std::string_view key, const KeyStats& stats) {
+  constexpr uint64_t kBytesPerKey = 28;
+  return stats.live ? kBytesPerKey + key.size() + bytes_in_redis(stats.size) : 0;
+}
+
+uint64_t stored_bytes_of(std::string_view key, const KeySize& size) {
+  constexpr uint64_t kBytesPerKey = 28;
+  constexpr uint64_t kBytesPerElement = 12;
+  return kBytesPerKey + key.size() + size.bytes + kBytesPerElement * size.elements;
+}
 
 KeySize as_shown(const KeySize& size) {
   if (size.type != kTypeChunk) {
@@ -100,6 +151,8 @@ void LiveCount::change(std::string_view key, const KeyStats& before, const KeySt
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
+  counts_.stored_bytes += (after.written ? stored_bytes_of(key, after.size) : 0) -
+                          (before.written ? stored_bytes_of(key, before.size) : 0);
   add(before, {-uint64_t{1}, -live_bytes_of(key, before)});
   add(after, {1, live_bytes_of(key, after)});
 }

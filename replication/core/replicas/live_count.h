@@ -51,15 +51,11 @@ constexpr bool needs_pruning(size_t clock, size_t siblings) {
   return clock > std::min(siblings, KeyStats::kActorsMax) + kUsualEntries;
 }
 
-/// Returns what a key counts towards `maxmemory` until it expires: its name and data, and roughly
-/// the overhead that it would have in Redis.
-inline uint64_t live_bytes_of(std::string_view key, const KeyStats& stats) {
-  constexpr uint64_t kBytesPerKey = 64;
-  constexpr uint64_t kBytesPerElement = 16;
-  const bool is_string = stats.size.type == kTypeString;
-  const uint64_t overhead = kBytesPerKey + (is_string ? 0 : kBytesPerElement * stats.size.elements);
-  return stats.live ? key.size() + stats.size.bytes + overhead : 0;
-}
+/// Returns what a key counts towards `maxmemory` until it expires, which is about the least that it
+/// could take in Redis.
+[[nodiscard]] uint64_t live_bytes_of(std::string_view key, const KeyStats& stats);
+/// Estimates the uncompressed size of one replica's records for a key.
+[[nodiscard]] uint64_t stored_bytes_of(std::string_view key, const KeySize& size);
 
 /// Counts the live keys of one database in one replica. Expiry times are grouped into ticks of
 /// kTickMs, rounded up, so expired keys are subtracted without being read.
@@ -73,6 +69,8 @@ class LiveCount {
   void change(std::string_view key, const KeyStats& before, const KeyStats& after, uint64_t now_ms);
   /// Returns the sum of live_bytes_of() over the live keys.
   uint64_t live_bytes(uint64_t now_ms);
+  /// Returns the sum of stored_bytes_of() over all keys, including the dead ones.
+  uint64_t stored_bytes() const { return not_negative(counts_.stored_bytes); }
   uint64_t live(uint64_t now_ms);
   /// Returns the number of live keys that have a TTL.
   uint64_t expiring(uint64_t now_ms);

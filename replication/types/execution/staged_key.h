@@ -37,6 +37,7 @@ enum class ReadCoverage : uint8_t { kQuorum, kPart, kPartRemoving };
 /// Everything that an operation on a StagedKey depends on besides the key itself.
 struct StagingContext {
   MutationTime time{0};
+  uint64_t rewound_ms = 0;  // How far `time` was set back in order to ignore expiry.
   MutationLimits limits;
   const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
   const Resolve* resolve = nullptr;    // Must not be null.
@@ -54,10 +55,12 @@ struct StagingContext {
   bool merges_counters = false;  // True if increments are stored as counter records.
   ReadCoverage coverage = ReadCoverage::kQuorum;
 
+  /// Returns the current time, for any purpose other than checking a TTL.
+  uint64_t clock_ms() const { return time.now_ms + rewound_ms; }
   /// Returns `expire_at_ms` or, if that is 0, the expiry time that the keyspace gives to new keys.
   uint64_t expiry_or_default(uint64_t expire_at_ms) const {
     const bool has_default = keyspace != nullptr && keyspace->ttl_ms != 0;
-    return expire_at_ms == 0 && has_default ? time.now_ms + keyspace->ttl_ms : expire_at_ms;
+    return expire_at_ms == 0 && has_default ? clock_ms() + keyspace->ttl_ms : expire_at_ms;
   }
 };
 

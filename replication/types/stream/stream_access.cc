@@ -201,7 +201,7 @@ AddedEntry add_entry(Key& key, const IdToAdd& id, std::string_view fields, const
   key.write(kTypeStream, [&](ElementEditor& editor, const MutationLimits& limits) {
     Stream stream = StreamIndex(editor).outline();
     StreamMetadata& metadata = stream.metadata;
-    added.id = id_to_add(id, metadata.last_id, key.now_ms()).value_or(StreamId{});
+    added.id = id_to_add(id, metadata.last_id, key.clock_ms()).value_or(StreamId{});
     added.error = !stream.exists && only_if_present      ? StreamError::kNoKey
                   : metadata.last_id == kHighestStreamId ? StreamError::kNoIdLeft
                   : added.id <= metadata.last_id         ? StreamError::kIdTooLow
@@ -388,7 +388,7 @@ void ConsumerGroup::read_new(size_t count, bool makes_pending, Attempt attempt,
       note_read(stream, entry.id);
       visit(entry);
       if (makes_pending) {
-        delivered_.push_back({entry.id, consumer_, key_.now_ms(), 1});
+        delivered_.push_back({entry.id, consumer_, key_.clock_ms(), 1});
       }
     });
     change_.put_group(name_, group_);
@@ -406,7 +406,7 @@ void ConsumerGroup::read_pending(const StreamId& after, size_t count, EntryVisit
         visit(entry.value_or(StreamEntry{existing.id, {}}));
         if (entry) {
           delivered_.push_back(
-              {existing.id, consumer_, key_.now_ms(), wrapping_add(existing.deliveries, 1)});
+              {existing.id, consumer_, key_.clock_ms(), wrapping_add(existing.deliveries, 1)});
         }
       });
     }
@@ -435,7 +435,7 @@ void ConsumerGroup::claim(const StreamClaim& claim, std::span<const StreamId> id
         editor.erase(pending_name(name_, id));
         has_changed = true;
       }
-      if (!entry || !(existing ? is_idle_for(claim.idle_min_ms, *existing, key_.now_ms())
+      if (!entry || !(existing ? is_idle_for(claim.idle_min_ms, *existing, key_.clock_ms())
                                : claim.is_forced)) {
         continue;
       }
@@ -471,7 +471,7 @@ StreamId ConsumerGroup::claim_next(const StreamClaim& claim, EntryVisitor visit)
         editor.erase(stored);
         visit({pending.id, {}});
         --left;
-      } else if (is_idle_for(claim.idle_min_ms, pending, key_.now_ms())) {
+      } else if (is_idle_for(claim.idle_min_ms, pending, key_.clock_ms())) {
         take_over(claim, &delivered_.emplace_back(pending));
         visit(*entry);
         --left;
@@ -486,7 +486,7 @@ StreamId ConsumerGroup::claim_next(const StreamClaim& claim, EntryVisitor visit)
 void ConsumerGroup::touch_consumer(const StreamIndex& index, bool is_active) {
   const std::optional<StreamConsumer> known = index.find_consumer(name_, consumer_);
   has_new_consumer_ = !known;
-  const uint64_t now_ms = key_.now_ms();
+  const uint64_t now_ms = key_.clock_ms();
   change_.put_consumer(name_, consumer_,
                        {now_ms, is_active ? now_ms : known.value_or(StreamConsumer()).active_ms});
 }
@@ -497,7 +497,7 @@ bool ConsumerGroup::record_attempt(const StreamIndex& index, bool has_received, 
     const std::optional<StreamConsumer> known = index.find_consumer(name_, consumer_);
     const uint64_t interval_ms =
         attempt == Attempt::kBlocking ? kBlockingSeenIntervalMs : kSeenIntervalMs;
-    return !known || known->seen_ms + interval_ms <= key_.now_ms();
+    return !known || known->seen_ms + interval_ms <= key_.clock_ms();
   };
   if (!has_received && (attempt == Attempt::kUnrecorded || !is_stale())) {
     return false;
@@ -517,7 +517,7 @@ void ConsumerGroup::note_read(const Stream& stream, const StreamId& id) {
 }
 
 void ConsumerGroup::take_over(const StreamClaim& claim, PendingEntry* pending) const {
-  const auto now_ms = static_cast<int64_t>(key_.now_ms());
+  const auto now_ms = static_cast<int64_t>(key_.clock_ms());
   int64_t delivered_ms = claim.idle_ms ? wrapping_subtract(now_ms, *claim.idle_ms)
                                        : claim.delivered_ms.value_or(now_ms);
   if (delivered_ms < 0 || delivered_ms > now_ms) {
@@ -616,7 +616,7 @@ StreamView StreamView::of_pending(Key& key, std::string_view group, const Pendin
         range.consumer ? view.index_.owned(group, *range.consumer, range.from, range.to)
                        : view.index_.pending(group, range.from, range.to);
     candidates.visit([&](const Sibling& stored) {
-      if (left > 0 && range.matches(pending_of(element_of(stored)), key.now_ms())) {
+      if (left > 0 && range.matches(pending_of(element_of(stored)), key.clock_ms())) {
         view.reader_.add(view.elements_.keep(stored));
         --left;
       }

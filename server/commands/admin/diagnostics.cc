@@ -9,6 +9,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/core/replicas/live_count.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/node_requests.h"
@@ -232,20 +233,18 @@ void render_memory_stats(Call& call, std::string& info) {
   reply.integer(keys > 0 ? static_cast<int64_t>(number_of("used_memory_dataset") / keys) : 0);
 }
 
-/// The estimated record and index overhead of a key on one replica.
-constexpr size_t kKeyOverheadBytes = 64;
-
 /// Replies with a size estimate, based on the number and the total size of the key's values.
 void render_memory(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  if (found_sibling(outcome, call.now_ms()) == nullptr) {
+  const Sibling* const found = found_sibling(outcome, call.now_ms());
+  if (found == nullptr) {
     return call.reply().null();
   }
-  const MeasuredKey size = measured_key(outcome);
-  call.reply().integer(static_cast<int64_t>(kKeyOverheadBytes + call.slot().key.size() +
-                                            size.elements * sizeof(Sibling) + size.bytes));
+  const MeasuredKey measured = measured_key(outcome);
+  const KeySize size{measured.bytes, static_cast<uint32_t>(measured.elements), found->type};
+  call.reply().integer(static_cast<int64_t>(core::stored_bytes_of(call.slot().key, size)));
 }
 
 void run_memory_stats(Call& call) {

@@ -196,7 +196,7 @@ void run_client_reply(Call& call) {
   }
 }
 
-// --- CLIENT NO-EVICT, NO-TOUCH, UNBLOCK, PAUSE and UNPAUSE ---
+// --- CLIENT NO-EVICT, NO-TOUCH, IGNORE-EXPIRY, UNBLOCK, PAUSE and UNPAUSE ---
 
 void run_client_noevict(Call& call) {
   ArgumentReader args(call, 2);
@@ -204,6 +204,22 @@ void run_client_noevict(Call& call) {
     call.session().info().evictable = !is_on;
     call.reply().ok();
   }
+}
+
+void run_client_ignore_expiry(Call& call) {
+  ArgumentReader args(call, 2);
+  const bool is_on = args.either("on", "off");
+  if (args.failed()) {
+    return;
+  }
+  if (const auto* cluster = call.hub().gateway().cluster();
+      is_on && cluster != nullptr && !cluster->keeps_expired_data()) {
+    return call.error(
+        "ERR expired data is not kept, because unfinished-import is not set; "
+        "run kindred-ctl import --follow, which sets it");
+  }
+  call.session().info().ignores_expiry = is_on;
+  call.reply().ok();
 }
 
 void run_client_notouch(Call& call) {
@@ -643,6 +659,15 @@ constexpr CommandSpec kClientSubcommands[] = {
      .since = "5.0.0",
      .complexity = "O(1)",
      .summary = "Returns the id of the connection."},
+    {.name = "client|ignore-expiry",
+     .run = run_client_ignore_expiry,
+     .arity = 3,
+     .flags = kAdminFlags,
+     .since = "0.11.0",
+     .complexity = "O(1)",
+     .summary = "Lets the scans and transactions of a live import see expired data. Their expiry "
+                "times must be absolute.",
+     .syntax = "<ON | OFF>"},
     {.name = "client|info",
      .run = run_client_info,
      .arity = 2,

@@ -356,7 +356,8 @@ void run_exec(Call& call) {
   const bool is_trivial =
       plan.commands.size() == 1 &&
       (plan.footprint.keys <= 1 || session::is_script_call(*plan.commands.front().second.spec)) &&
-      !plan.has_other_effects && session.replies().in_flight() == 1;
+      !plan.has_other_effects && session.replies().in_flight() == 1 &&
+      !session.info().ignores_expiry;
   // With a node missing, ProcedureCall first checks that the site can serve all keys.
   const bool starts_key_by_key = plan.runs_key_by_key && is_site_up(call);
   call.hub().stats().exec_not_isolated += starts_key_by_key ? 1 : 0;

@@ -185,7 +185,7 @@ void KeyspaceChanges::log_colocations(const membership::ClusterConfig& before) {
 }
 
 bool KeyspaceChanges::may_migrate() {
-  return migration_driver_->is_idle() &&
+  return migration_driver_->is_idle() && !cluster_config()->keeps_expired_data() &&
          channel_.surveys().live_peers().size() + 1 == cluster_config()->members.size();
 }
 

@@ -132,6 +132,7 @@ class LeaderProcedure final : public Procedure {
   }
 
   ProcedurePosition position() const override { return request_.position; }
+  bool ignores_expiry() const override { return request_.ignores_expiry; }
 
   void give_back(Outcome* outcome) override {
     ProcedureResult result;
@@ -357,9 +358,7 @@ bool CommandRunner::start_command() {
   if (!std::exchange(has_run_script_, true)) {
     began_ms_ = asked_ms_ = verdict_ms_;
   }
-  is_out_of_memory_ =
-      !next.script->declares_flags() &&
-      hub_.counters().cluster_pressure(hub_.settings().cache) == health::MemoryPressure::kFull;
+  no_room_error_ = next.script->declares_flags() ? nullptr : no_room_error(hub_);
   start_lua();
   return true;
 }
@@ -556,10 +555,13 @@ const commands::CommandSpec* CommandRunner::check_call() {
   } else if (command().script->reads_only &&
              (spec->has(commands::CommandFlag::kWrite) || publishes(*spec))) {
     lua_->refuse("Write commands are not allowed from read-only scripts.");
-  } else if (is_out_of_memory_ && spec->has(commands::CommandFlag::kDenyoom)) {
-    lua_->answer(encode_error(kOutOfMemory).bytes());
+  } else if (no_room_error_ != nullptr && spec->has(commands::CommandFlag::kDenyoom)) {
+    lua_->answer(encode_error(no_room_error_).bytes());
+  } else if (spec->has(commands::CommandFlag::kDenyoom) && hub_.counters().is_reserve_low) {
+    // Redis lets a script that has written exceed `maxmemory`, but a disk cannot be exceeded.
+    lua_->abort("the script adds data, but the disks are full; delete keys or add disk space");
   } else {
-    is_out_of_memory_ &= !spec->has(commands::CommandFlag::kWrite);
+    no_room_error_ = spec->has(commands::CommandFlag::kWrite) ? nullptr : no_room_error_;
     return spec;
   }
   return nullptr;

@@ -54,6 +54,8 @@ void stamp_request(Call& call, ProcedureRequest* request) {
   request->is_first = call.session().replies().is_first(call.sequence());
   request->traces |= is_observed(call.session());
   request->no_touch = call.session().info().no_touch;
+  request->ignores_expiry =
+      call.session().info().ignores_expiry && request->is_transaction && !request->is_pipeline;
   if (!call.session().auth().may_do_everything()) {
     request->user_name = call.session().user().name();
   }
@@ -410,7 +412,7 @@ bool ProcedureCall::is_sloppy() const {
 /// Returns the flags that let any replica run a transaction on one key as a single write.
 OpFlags ProcedureCall::leaderless_flags() const {
   const auto& commands = input_->request.commands;
-  if (!footprint_.is_one_key || commands.empty() ||
+  if (!footprint_.is_one_key || commands.empty() || input_->request.ignores_expiry ||
       !(footprint_.is_local || footprint_.only_merges || (is_sloppy() && is_mergeable()))) {
     return 0;
   }

@@ -75,6 +75,7 @@ void request_fields(auto& io, codec::Of<ProcedureRequest> auto& request) {
   io.flags(request.is_first, request.position.is_ordered, request.needs_overlay,
            request.is_transaction, request.is_pipeline, request.traces, request.no_touch,
            request.only_merges);
+  io.flags(request.ignores_expiry);
   io(request.user_name, request.user_rules, request.migrated, request.watched);
   const auto rename_fields = [&io](auto& rename) {
     auto& [original, name] = rename;

@@ -94,8 +94,9 @@ struct ProcedureRequest {
   /// SCAN or DBSIZE in the same request sees them.
   bool needs_overlay = false;
   bool is_transaction = false;
-  bool is_pipeline = false;  // See Transaction::is_pipeline().
-  bool only_merges = false;  // See Footprint::only_merges.
+  bool is_pipeline = false;     // See Transaction::is_pipeline().
+  bool ignores_expiry = false;  // See Procedure::ignores_expiry().
+  bool only_merges = false;     // See Footprint::only_merges.
   /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
   bool traces = false;
   uint16_t databases = 0;  // The number of databases at the client's node.

@@ -46,10 +46,10 @@ struct BackupSummary {
 struct RingMetrics {
   std::vector<report::HeldHints> hints;  // One entry for each target node.
   std::vector<TransferSummary> transfers;
-  std::map<PartitionIndex, RepairReport> repairs;  // Filled only for RING REPAIR.
-  std::vector<BackupSummary> backups;              // Filled only for RING BACKUP.
-  uint64_t copies = 0;                             // The number of partition replicas on this node.
-  uint64_t data_bytes = 0;                         // The total size of those replicas.
+  std::map<PartitionIndex, RepairReport> repairs;    // Filled only for RING REPAIR.
+  std::vector<BackupSummary> backups;                // Filled only for RING BACKUP.
+  std::map<PartitionIndex, uint64_t> replica_bytes;  // The size of each complete replica.
+  uint64_t data_bytes = 0;                           // The size of all replicas.
 };
 
 struct SurveyAnswer {

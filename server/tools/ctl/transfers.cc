@@ -161,7 +161,7 @@ void note_follow_request(int number) {
 /// An import may be killed at any time, so there is nothing to save.
 void interrupt_follow(int /*number*/) {
   constexpr std::string_view kMessage =
-      "\nThe import is unfinished, and the imported keys do not expire until it ends.\n"
+      "\nThe import is unfinished, and the cluster frees no expired keys until it ends.\n"
       "Run the same command to resume it. Add --finish to complete it, or --detach\n"
       "to end it without the source.\n";
   [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, kMessage.data(), kMessage.size());
@@ -206,8 +206,8 @@ std::string follow_progress_text(const transfer::FollowProgress& progress, bool 
   if (phase == "draining") {
     return "waiting for writes to stop: " + lag;
   }
-  if (phase == "releasing") {
-    return fmt::format("restoring expiry times: {} keys", progress.keys);
+  if (phase == "finishing") {
+    return "finishing";
   }
   return fmt::format("{}: {} keys, {}", phase, progress.keys, lag);
 }
@@ -227,8 +227,7 @@ class FollowTerminal final : public transfer::FollowOperator {
     }
     if (!std::exchange(has_caught_up_, true) || !line.empty()) {
       notice(fmt::format(
-          "Caught up. {}To switch, stop the writers and {}.",
-          is_export_ ? "" : "TTLs in Kindred are extended until the import finishes. ",
+          "Caught up. To switch, stop the writers and {}.",
           is_in_foreground()
               ? "type `finish`. To compare both sides first, type `compare`"
               : fmt::format(
@@ -421,6 +420,9 @@ Ending run_restore(const client::Endpoint& target, Output& out,
     return out.fail({ExitCode::kFailed, status.text()});
   }
   transfer::Progress progress;
+  // This role reconnects, because a long restore can outlast an idle connection.
+  RetryingClient server(target, RetryingClient::Role::kLive, progress.status());
+  progress.check_at_end(EvictionWatch(target, server));
   const Result<> restored = transfer::restore_backup(options, engines, target, progress);
   return finish_transfer(out, progress, restored);
 }

@@ -352,7 +352,7 @@ class BackupRestore {
       }
     }
     if (!progress_.finish()) {
-      status_.fail("the target refused some keys");
+      status_.fail("the target refused some keys, or evicted some");
     }
     return status_.result();
   }

@@ -3,9 +3,6 @@
 #include <iterator>
 #include <sstream>
 
-#include "protocol/rdb/payload.h"
-#include "replication/types/hash/hash.h"
-#include "server/tools/transfer/follow/held_expiry.h"
 #include "server/tools/transfer/follow/import_target.h"
 #include "server/tools/transfer/follow/replica_link.h"
 
@@ -86,41 +83,8 @@ TEST_F(Batches, ResolveIdempotentStreamEntries) {
   EXPECT_EQ(batch.changes[0].words, words_of("XADD s MAXLEN = 5 1-1 IDMP v"));
 }
 
-TEST(HeldExpiry, ChangesOnlyExpiryTimes) {
-  const std::pair<const char*, const char*> cases[] = {
-      {"SET PXAT 7 IFEQ PXAT pxat 7", "SET PXAT 7 IFEQ PXAT pxat 50000000000007"},
-      {"MSETEX 2 a 1 PXAT 7 NX EXAT 7", "MSETEX 2 a 1 PXAT 7 NX EXAT 50000000007"},
-      {"HSETEX h FIELDS 1 PXAT 7 PXAT 7", "HSETEX h FIELDS 1 PXAT 7 PXAT 50000000000007"},
-      {"HPEXPIREAT h 7 FIELDS 1 7", "HPEXPIREAT h 50000000000007 FIELDS 1 7"},
-      {"PEXPIREAT k 7 GT", "PEXPIREAT k 50000000000007"},
-      {"PEXPIREAT k 253402300799000", "PEXPIREAT k 253402300799000"},
-      {"RESTORE k 0 x", "RESTORE k 0 x"},
-  };
-  for (const auto& [original, held] : cases) {
-    Command command = words_of(original);
-    EXPECT_FALSE(hold_expiry_times(&command).is_ambiguous);
-    EXPECT_EQ(command, words_of(held));
-  }
-  Command ambiguous = words_of("PEXPIREAT k 50000000000007");
-  EXPECT_TRUE(hold_expiry_times(&ambiguous).is_ambiguous);
-}
-
-TEST(HeldExpiry, CoversTheFieldsOfAPayload) {
-  const auto restore_with = [](int64_t time) {
-    types::ItemWriter items;
-    for (const std::string& item : words_of("a 1 b 2")) {
-      items.add(item);
-    }
-    items.add(types::encode_field_numbers(std::vector{types::kNoFieldTtl, time}));
-    return restore_command("h", rdb::encode_payload(kTypeHash, items.bytes()), 0);
-  };
-  Command command = restore_with(7);
-  EXPECT_TRUE(hold_expiry_times(&command).has_field_ttls);
-  EXPECT_EQ(command, restore_with(kHoldMs + 7));
-}
-
 TEST(Checkpoint, SurvivesEncoding) {
-  const Checkpoint full{9, {"abc", 12, 3}, "[::1]:6379", "0-5 9", {0, 3}, {"a", "b"}, true, false};
+  const Checkpoint full{9, {"abc", 12, 3}, "[::1]:6379", "0-5 9", {0, 3}, {"a", "b"}};
   EXPECT_EQ(Checkpoint::decode(full.encode()), full);
   EXPECT_EQ(Checkpoint::decode(Checkpoint().encode()), Checkpoint());
   EXPECT_EQ(Checkpoint::decode("something else"), std::nullopt);

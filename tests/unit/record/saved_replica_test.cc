@@ -30,6 +30,7 @@ SavedReplica small_copy() {
   copy.count.passed_tick = 300;
   copy.count.dying = {{301, 1, 70}, {500, 1, 50}};
   copy.count.live_bytes = 120;
+  copy.count.stored_bytes = 200;
   return copy;
 }
 
@@ -49,7 +50,7 @@ TEST(SavedReplica, GoldenBytes) {
   std::string bytes;
   SavedReplica copy;
   encode_saved_replica(kId, 0x0102, copy, &bytes);
-  EXPECT_EQ(hex(bytes), "0588776655443322110201" + std::string(2 * 122, '0') + "4bc0e619ef4dd651");
+  EXPECT_EQ(hex(bytes), "0688776655443322110201" + std::string(2 * 123, '0') + "caaa87a994d00027");
   encode_shutdown_marker({kId, 256, 5}, &bytes);
   EXPECT_EQ(hex(bytes), "03887766554433221100010000050000000000000018983e7dde3a8383");
   EXPECT_EQ(hex(shutdown_marker_key()), "04");

@@ -9,8 +9,8 @@
 
 #include "protocol/resp/ascii.h"
 #include "replication/base/text.h"
+#include "replication/membership/cluster.h"
 #include "server/io/random_number.h"
-#include "server/tools/transfer/follow/held_expiry.h"
 #include "server/tools/transfer/retrying_client.h"
 
 namespace kindred::transfer {
@@ -93,13 +93,32 @@ bool divides_transaction(const Change& change) {
   return name == "FLUSHALL" || name == "FLUSHDB" || name == "SWAPDB" || name == "FUNCTION";
 }
 
+std::optional<Checkpoint> checkpoint_in(const std::string& value) {
+  return Checkpoint::decode(value.substr(value.find(' ') + 1));
+}
+
+resp::Reply configure(RetryingClient& target, const Command& command) {
+  resp::Reply reply = target.ask(command);
+  if (reply.is_error()) {
+    target.status().fail(
+        "the target refused CONFIG " + command[1] + ": " + reply.text,
+        "A live import needs CONFIG and CLIENT. Use a node and a user that allow them.");
+  }
+  return reply;
+}
+
+void announce(RetryingClient& target, const std::string& source) {
+  if (announced_import(target) != source) {
+    configure(target, {"CONFIG", "SET", membership::kUnfinishedImport, source});
+  }
+}
+
 }  // namespace
 
 std::string Checkpoint::encode() const {
   std::ostringstream out;
   out << sequence << ' ' << std::quoted(position.replication_id) << ' ' << position.offset << ' '
-      << position.database << ' ' << std::quoted(source) << ' ' << std::quoted(slots) << ' '
-      << has_field_ttls << ' ' << is_releasing;
+      << position.database << ' ' << std::quoted(source) << ' ' << std::quoted(slots);
   write_members(databases, out);
   write_members(kept_libraries, out);
   return out.str();
@@ -109,8 +128,7 @@ std::optional<Checkpoint> Checkpoint::decode(const std::string& text) {
   std::istringstream in(text);
   Checkpoint read;
   in >> read.sequence >> std::quoted(read.position.replication_id) >> read.position.offset >>
-      read.position.database >> std::quoted(read.source) >> std::quoted(read.slots) >>
-      read.has_field_ttls >> read.is_releasing;
+      read.position.database >> std::quoted(read.source) >> std::quoted(read.slots);
   read_members(in, &read.databases);
   read_members(in, &read.kept_libraries);
   return read.encode() == text ? std::optional(read) : std::nullopt;
@@ -146,8 +164,28 @@ std::string SourceSlots::listed_in(const std::string& nodes) {
   return "";
 }
 
-std::optional<Checkpoint> checkpoint_in(const std::string& value) {
-  return Checkpoint::decode(value.substr(value.find(' ') + 1));
+std::map<std::string, std::string> unfinished_imports(RetryingClient& target) {
+  std::map<std::string, std::string> imports;
+  const resp::Reply keys = target.call({"KEYS", std::string(kCheckpointKey) + "*"});
+  for (const resp::Reply& key : keys.elements) {
+    if (const auto saved = checkpoint_in(target.call({"GET", key.text}).text)) {
+      imports[saved->source] = key.text;
+    }
+  }
+  return imports;
+}
+
+std::string announced_import(RetryingClient& target) {
+  return element_of(configure(target, {"CONFIG", "GET", membership::kUnfinishedImport}), 1).text;
+}
+
+void announce_imports(RetryingClient& target) {
+  const auto imports = unfinished_imports(target);
+  announce(target, imports.empty() ? "" : imports.rbegin()->first);
+  // That import may have ended meanwhile, and cleared the directive before this call set it.
+  if (!imports.empty() && target.call({"EXISTS", imports.rbegin()->second}).integer == 0) {
+    announce_imports(target);
+  }
 }
 
 void report_rejection(const Change& change, std::string_view reason, TransferStatus& status) {
@@ -182,7 +220,8 @@ CheckpointStore::CheckpointStore(RetryingClient& target, std::string key)
     checkpoint_ = *saved;
   } else {
     status_.fail("the target's key " + key_ + " is not the checkpoint of an import",
-                 "Delete that key.");
+                 "If Kindred 0.10 began the import, end it with that version's kindred-ctl. "
+                 "Otherwise delete the key.");
   }
 }
 
@@ -265,9 +304,12 @@ void CheckpointStore::swap_databases(uint64_t first, uint64_t second) {
 }
 
 void CheckpointStore::withdraw(const client::Endpoint& endpoint) const {
-  const client::Reply reply = client::Connection(endpoint).call({"DELIFEQ", key_, value_});
-  if (reply == nullptr || reply->is_error()) {
-    status_.notice("Could not delete the target's key " + key_ + ".");
+  TransferStatus status(std::bind_front(&TransferStatus::notice, &status_));
+  RetryingClient target(endpoint, RetryingClient::Role::kSource, status);
+  target.call({"DELIFEQ", key_, value_});
+  announce_imports(target);
+  if (!status.ok()) {
+    status_.notice("Could not withdraw the import from the target. End it with --detach.");
   }
 }
 
@@ -302,6 +344,8 @@ void ImportTarget::set_source(const std::string& address, const std::string& slo
   next.slots = slots;
   slots_ = SourceSlots(slots);
   store_.commit(next);
+  announce(server_, address);
+  server_.set_preamble({"CLIENT", "IGNORE-EXPIRY", "ON"});
 }
 
 void ImportTarget::scan(uint64_t database, const RetryingClient::KeyVisitor& visit) {
@@ -313,23 +357,24 @@ void ImportTarget::scan(uint64_t database, const RetryingClient::KeyVisitor& vis
   });
 }
 
+std::optional<std::string> ImportTarget::first_live(uint64_t database,
+                                                    const std::vector<std::string>& keys) {
+  Commands queries;
+  for (const std::string& key : keys) {
+    queries.push_back({"EXISTS", key});
+  }
+  const Replies replies = server_.require(database, queries);
+  const auto live = std::ranges::find(replies, 1, &resp::Reply::integer);
+  return live == replies.end() ? std::nullopt : std::optional(keys.begin()[live - replies.begin()]);
+}
+
 void ImportTarget::claim(const std::set<uint64_t>& databases) {
   Checkpoint next = checkpoint();
   for (const uint64_t database : databases) {
-    if (!next.databases.insert(database).second) {
-      continue;
+    if (next.databases.insert(database).second) {
+      // The import's commands would revive the keys that have expired here earlier.
+      delete_keys(database, /*only_expired=*/!overwrites_);
     }
-    if (overwrites_) {
-      delete_keys(database);
-      continue;
-    }
-    scan(database, [&](const std::vector<std::string>& keys) {
-      status_.fail("the source uses database " + std::to_string(database) +
-                       ", in which the target already has keys, such as '" +
-                       keys.front().substr(0, 200) + "'",
-                   "Use an empty target, or add --overwrite to delete those keys.");
-      return false;
-    });
   }
   if (next.databases != checkpoint().databases) {
     store_.commit(next);
@@ -337,8 +382,15 @@ void ImportTarget::claim(const std::set<uint64_t>& databases) {
 }
 
 /// FLUSHDB would also delete the checkpoint, and the keys of other shards.
-void ImportTarget::delete_keys(uint64_t database) {
+void ImportTarget::delete_keys(uint64_t database, bool only_expired) {
   scan(database, [&](std::vector<std::string> words) {
+    if (const auto live = only_expired ? first_live(database, words) : std::nullopt) {
+      status_.fail("the source uses database " + std::to_string(database) +
+                       ", in which the target already has keys, such as '" + live->substr(0, 200) +
+                       "'",
+                   "Use an empty target, or add --overwrite to delete those keys.");
+      return false;
+    }
     words.insert(words.begin(), "UNLINK");
     const Change deletion{std::move(words), database};
     store_.commit(checkpoint(), {&deletion, 1});
@@ -375,14 +427,10 @@ void ImportTarget::apply(ChangeBatch batch, const StreamPosition& end) {
 
 void ImportTarget::commit(std::span<Change> changes, const StreamPosition& end) {
   std::set<uint64_t> databases;
-  bool has_field_ttls = false;
   for (Change& change : changes) {
     databases.merge(databases_written_by(change));
-    const HoldResult held = hold_expiry_times(&change.words);
-    has_field_ttls |= held.has_field_ttls;
-    if (held.is_ambiguous) {
-      report_rejection(change, "expiry times in the years 3554 to 3871 cannot be imported",
-                       status_);
+    if (change.words[0] == "PEXPIREAT" && change.words.size() > 3) {
+      change.words.resize(3);  // The source has already checked a condition such as GT.
     }
     if (std::ranges::any_of(change.words, [this](const std::string& word) {
           return word.size() > word_bytes_max_;
@@ -393,7 +441,6 @@ void ImportTarget::commit(std::span<Change> changes, const StreamPosition& end) 
   claim(databases);
   Checkpoint next = checkpoint();
   next.position = end;
-  next.has_field_ttls |= has_field_ttls;
   store_.commit(next, changes);
 }
 
@@ -436,19 +483,12 @@ void ImportTarget::apply_function_change(const Change& change) {
   }
 }
 
-void ImportTarget::finish(const std::function<void(uint64_t)>& on_progress) {
-  Checkpoint last = checkpoint();
-  last.is_releasing = true;
-  store_.commit(last);
-  uint64_t done = 0;
-  for (const uint64_t database : last.databases) {
-    scan(database, [&](const std::vector<std::string>& keys) {
-      release_expiry_times(server_, database, keys, last.has_field_ttls);
-      on_progress(done += keys.size());
-      return true;
-    });
-  }
+void ImportTarget::finish() {
+  store_.commit(checkpoint());  // This fails if another process has taken over.
+  server_.set_preamble({});
   store_.remove();
+  // Only the shards of a cluster are imported side by side, and finding them takes a scan.
+  slots_.text().empty() ? announce(server_, "") : announce_imports(server_);
 }
 
 }  // namespace kindred::transfer

@@ -3,7 +3,6 @@
 
 #include <bitset>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -25,8 +24,6 @@ struct Checkpoint {
   std::string slots;                     // See SourceSlots::text().
   std::set<uint64_t> databases;          // The target's databases that belong to the import.
   std::set<std::string> kept_libraries;  // The function libraries that the target had before.
-  bool has_field_ttls = false;           // Whether a hash field has ever had a TTL.
-  bool is_releasing = false;             // Whether true expiry times are being restored.
 
   bool operator==(const Checkpoint&) const = default;
 
@@ -59,8 +56,12 @@ class SourceSlots {
 /// shard's first slots follow.
 inline constexpr std::string_view kCheckpointKey = "kindred:unfinished-import";
 
-/// Decodes the value of a checkpoint's key. Returns nullopt if it is invalid.
-std::optional<Checkpoint> checkpoint_in(const std::string& value);
+/// Returns the checkpoint key of each of the target's unfinished imports, by source address.
+std::map<std::string, std::string> unfinished_imports(RetryingClient& target);
+/// Returns the target's directive `unfinished-import`, which makes it keep expired data.
+std::string announced_import(RetryingClient& target);
+/// Makes that directive name one of unfinished_imports(), or clears it if there is none.
+void announce_imports(RetryingClient& target);
 
 /// Stops the import with a report about a change that the target cannot apply.
 void report_rejection(const Change& change, std::string_view reason, TransferStatus& status);
@@ -113,7 +114,7 @@ class ImportTarget {
   const Checkpoint& checkpoint() const { return store_.checkpoint(); }
   RetryingClient& server() { return server_; }
 
-  /// Records the source's address and slots.
+  /// Records the source's address and slots, and makes the target ignore expiry for this import.
   void set_source(const std::string& address, const std::string& slots);
   /// Makes databases part of the import.
   void claim(const std::set<uint64_t>& databases);
@@ -121,20 +122,21 @@ class ImportTarget {
   void reset();
   /// Applies a batch exactly once, and moves the checkpoint to `end`.
   void apply(ChangeBatch batch, const StreamPosition& end);
-  /// Releases all expiry times and deletes the checkpoint. `on_progress` gets the number of keys
-  /// that are done.
-  void finish(const std::function<void(uint64_t)>& on_progress);
+  /// Deletes the checkpoint. After the last import, the target removes expired data again.
+  void finish();
   /// See CheckpointStore::withdraw().
   void withdraw(const client::Endpoint& endpoint) const { store_.withdraw(endpoint); }
 
-  /// Visits the keys in the source's slots, except for checkpoints.
+  /// Visits the keys in the source's slots, including expired ones, but no checkpoints.
   void scan(uint64_t database, const RetryingClient::KeyVisitor& visit);
+  /// Returns the first of the keys that has not expired, if any.
+  std::optional<std::string> first_live(uint64_t database, const std::vector<std::string>& keys);
 
  private:
   void commit(std::span<Change> changes, const StreamPosition& end);
   void apply_outside_transaction(const Change& change);
   void apply_function_change(const Change& change);
-  void delete_keys(uint64_t database);
+  void delete_keys(uint64_t database, bool only_expired = false);
   void delete_libraries();
 
   RetryingClient& server_;

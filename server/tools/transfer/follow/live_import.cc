@@ -308,28 +308,23 @@ std::string inspect_source(RetryingClient& source, TransferStatus& status) {
   return slots;
 }
 
-void finish_without_source(ImportTarget& target, FollowOperator& user) {
-  const uint64_t offset = target.checkpoint().position.offset;
-  target.finish([&](uint64_t keys) {
-    user.show(FollowProgress{.phase = "releasing", .keys = keys, .offset = offset});
-  });
-}
-
 void detach_import(const FollowOptions& options, RetryingClient& server, FollowOperator& user,
                    TransferStatus& status) {
-  const resp::Reply keys = server.call({"KEYS", std::string(kCheckpointKey) + "*"});
   std::string others;
-  for (const resp::Reply& key : keys.elements) {
-    const Checkpoint saved =
-        checkpoint_in(server.call({"GET", key.text}).text).value_or(Checkpoint());
-    if (saved.source == options.source.address()) {
-      ImportTarget target(server, key.text, false);
+  for (const auto& [source, key] : unfinished_imports(server)) {
+    if (source == options.source.address()) {
+      ImportTarget target(server, key, false);
       if (target.checkpoint().position.replication_id.empty()) {
         status.notice("Warning: the target has only a part of the source's data.");
       }
-      return finish_without_source(target, user);
+      user.show(
+          FollowProgress{.phase = "finishing", .offset = target.checkpoint().position.offset});
+      return target.finish();
     }
-    others += " " + saved.source;
+    others += " " + source;
+  }
+  if (announced_import(server) == options.source.address()) {
+    return announce_imports(server);  // The checkpoint is gone, for example after a flush.
   }
   status.fail("the target has no unfinished import from " + options.source.address(),
               others.empty() ? "" : "It has imports from:" + others);
@@ -443,7 +438,10 @@ class LiveImport {
   }
 
   void mention_other_keys(uint64_t database) {
-    target_.scan(database, [&](const std::vector<std::string>& /*keys*/) {
+    target_.scan(database, [&](const std::vector<std::string>& keys) {
+      if (!target_.first_live(database, keys)) {
+        return true;
+      }
       status_.notice("The target also has keys in database " + std::to_string(database) +
                      ", which is not part of the import.");
       return false;
@@ -463,8 +461,8 @@ class LiveImport {
 
   void finish() {
     checked_slots();
-    follower_.show("releasing");
-    target_.finish([this](uint64_t keys) { follower_.show("releasing", keys); });
+    follower_.show("finishing");
+    target_.finish();
     if (const uint64_t late = follower_.count_late_writes(); late > 0) {
       status_.fail("the source received " + std::to_string(late) +
                        " writes after the cut-over, which the target lacks",
@@ -498,10 +496,9 @@ void run_live_import(const FollowOptions& options, FollowOperator& user, Transfe
   if (!status.ok()) {
     return;
   }
-  if (target.checkpoint().is_releasing) {
-    status.notice(
-        "Completing an interrupted cut-over. Later writes to the source are not imported.");
-    return finish_without_source(target, user);
+  if (!target.checkpoint().position.replication_id.empty() && announced_import(server).empty()) {
+    status.notice("The import cannot resume, because the target has not kept its expired data.");
+    target.apply({}, {});
   }
   LiveImport(options, source, target, user, status).run();
   if (!status.ok() && target.checkpoint().databases.empty()) {

@@ -26,7 +26,7 @@ struct FollowOptions {
 };
 
 struct FollowProgress {
-  /// One of connecting, receiving, clearing, loading, following, draining, comparing and releasing.
+  /// One of connecting, receiving, clearing, loading, following, draining, comparing and finishing.
   /// An export has the phase copying instead of loading.
   std::string_view phase = "connecting";
   bool is_connected = false;  // Whether the link to the source is up.
