@@ -4,6 +4,7 @@
 // ordered lexicographically as unsigned bytes. Values are arbitrary bytes and may be empty.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -185,6 +186,11 @@ class Engine {
     *bytes = 0;
     return Status();
   }
+
+  // Returns the space of deleted and overwritten values to the file system, while other calls go
+  // on. It may take as long as rewriting all data, but needs little free space. It ends early, with
+  // any status, once `*stop` is true. Only built-in engines implement this.
+  virtual Status compact(std::atomic<bool>* /*stop*/) { return Status(); }
 
   // Writes a consistent, synced snapshot into `dir`, which must not exist yet. Its parent must
   // exist. The snapshot can be opened by this engine and contains every apply() that returned

@@ -238,6 +238,12 @@ class BufferedEngine final : public Engine {
     return engine_->verify_file(share, shares, number, bytes);
   }
 
+  Status compact(std::atomic<bool>* stop) override {
+    const Status flushed = flush_all();
+    const Status compacted = engine_->compact(stop);  // It may free the space that a flush needs.
+    return flushed.ok() ? compacted : flushed;
+  }
+
   Status prepare_checkpoint() override { return flush_all(); }
   Status checkpoint(const std::string& dir) override {
     return checkpoint_and_notify(dir, [] {});

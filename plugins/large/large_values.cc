@@ -489,6 +489,8 @@ class LargeValuesEngine final : public Engine {
     return engine_->verify_file(share, shares, number, bytes);
   }
 
+  Status compact(std::atomic<bool>* stop) override { return engine_->compact(stop); }
+
   Status prepare_checkpoint() override { return engine_->prepare_checkpoint(); }
 
   // Blocks file deletion until the checkpoint has linked all the files that it references.

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <lmdb.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -54,6 +55,8 @@ class Gate {
   std::shared_mutex inside_;
 };
 
+using Cursor = std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)>;
+
 struct EnvironmentSettings {
   std::uint64_t map_bytes = 0;      // The initial size of the memory map.
   std::uint64_t map_bytes_max = 0;  // The maximum file size.
@@ -82,9 +85,16 @@ class Environment {
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
   // grow during the copy. A slow copy calls `captured` once its contents are fixed.
   Status copy(const std::string& dir, const std::function<void()>& captured);
+  // Punches holes into the file where its pages are free, because LMDB never shrinks it.
+  Status release_free_pages(const std::atomic<bool>& stop);
   // Returns empty statistics after an error.
   EngineStats stats();
 
+  // Waits for a copy to end and holds off the next. During a copy, no freed page is reused.
+  std::unique_lock<std::mutex> exclude_copies() {
+    const std::lock_guard turnstile(next_copy_);
+    return std::unique_lock(copy_mutex_);
+  }
   MDB_dbi records() const { return records_; }
   const std::string& dir() const { return dir_; }
 
@@ -95,6 +105,8 @@ class Environment {
   int attempt(const std::function<int(MDB_txn*)>& body);
   int write_dummy(MDB_txn* txn) const;
   Status grow();
+  std::unique_lock<std::mutex> lock_writes();
+  int release_some(MDB_txn* txn, std::size_t end_id, std::size_t* page) const;
 
   const std::string dir_;
   const EnvironmentSettings settings_;
@@ -104,7 +116,11 @@ class Environment {
   MDB_env* env_ = nullptr;
   MDB_dbi records_ = 0;
   MDB_dbi dummy_table_ = 0;
+  mdb_filehandle_t file_ = -1;
   Gate gate_;
+  std::mutex next_copy_;
+  std::mutex copy_mutex_;  // Held during a copy, which is the only long transaction.
+  std::mutex next_writer_;
   std::mutex write_mutex_;
   std::uint64_t map_bytes_ = 0;  // Changed only while write_mutex_ and gate_ are held exclusively.
 
@@ -202,6 +218,9 @@ Status Environment::open_map() {
   if (error == MDB_SUCCESS) {
     error = ::mdb_env_info(env_, &info);
   }
+  if (error == MDB_SUCCESS) {
+    error = ::mdb_env_get_fd(env_, &file_);
+  }
   if (error != MDB_SUCCESS) {
     return status_of(error, dir_);
   }
@@ -224,8 +243,14 @@ Status Environment::read(const std::function<int(MDB_txn*)>& body) {
   return status_of(error, dir_);
 }
 
+// The turnstile lets a waiting writer in between the steps of a compaction.
+std::unique_lock<std::mutex> Environment::lock_writes() {
+  const std::lock_guard turnstile(next_writer_);
+  return std::unique_lock(write_mutex_);
+}
+
 Status Environment::write(const std::function<int(MDB_txn*)>& body) {
-  const std::lock_guard writing(write_mutex_);
+  const auto writing = lock_writes();
   bool wrote_dummy = false;
   while (true) {
     const int error = attempt(body);
@@ -299,6 +324,7 @@ Status Environment::sync() {
 
 Status Environment::copy(const std::string& dir, const std::function<void()>& captured) {
   {
+    const auto only_copy = exclude_copies();
     const std::shared_lock map_lock(gate_);
     std::future<int> copying =
         std::async(std::launch::async, ::mdb_env_copy2, env_, dir.c_str(), MDB_CP_COMPACT);
@@ -319,8 +345,75 @@ Status Environment::copy(const std::string& dir, const std::function<void()>& ca
   return status_of(data.is_open() && ::fsync(data.get()) == 0 ? sync_path(dir) : errno, dir);
 }
 
+Status Environment::release_free_pages(const std::atomic<bool>& stop) {
+  // Both meta pages and all readers must have moved on from the pages that have been freed.
+  for (int meta_page = 0; meta_page < 2; ++meta_page) {
+    // On a full disk this fails, and only the older pages are released.
+    static_cast<void>(write([this](MDB_txn* txn) { return write_dummy(txn); }));
+  }
+  MDB_envinfo info{};
+  Status status;
+  {
+    const auto no_copy = exclude_copies();
+    const std::unique_lock no_transactions(gate_);
+    status = status_of(::mdb_env_info(env_, &info), dir_);
+  }
+  status = status.ok() ? sync() : status;
+  for (std::size_t page = 0; status.ok() && page <= info.me_last_pgno && !stop;) {
+    const auto writing = lock_writes();  // A writer would reuse the pages.
+    status = read([&](MDB_txn* txn) { return release_some(txn, info.me_last_txnid - 1, &page); });
+  }
+  return status;
+}
+
+// Marks the pages from `first` on that transactions before `end_id` have freed. Table 0 maps the id
+// of a transaction to the count of its pages, followed by their numbers in descending order.
+int find_free_pages(MDB_txn* txn, std::size_t end_id, std::size_t first,
+                    std::vector<bool>* is_free) {
+  const auto number = [](const MDB_val& list, std::size_t index) {
+    return read_native<std::size_t>(static_cast<const char*>(list.mv_data) + index * sizeof index);
+  };
+  MDB_cursor* raw = nullptr;
+  int error = ::mdb_cursor_open(txn, 0, &raw);
+  const Cursor cursor(raw, ::mdb_cursor_close);
+  for (MDB_val id{}, pages{}; error == MDB_SUCCESS;) {
+    error = ::mdb_cursor_get(raw, &id, &pages, MDB_NEXT);
+    const std::size_t count = error == MDB_SUCCESS && number(id, 0) < end_id ? number(pages, 0) : 0;
+    for (std::size_t i = 1; i <= count && number(pages, i) >= first; ++i) {
+      if (const std::size_t offset = number(pages, i) - first; offset < is_free->size()) {
+        (*is_free)[offset] = true;
+      }
+    }
+  }
+  return error == MDB_NOTFOUND ? MDB_SUCCESS : error;
+}
+
+// Releases free pages from `*page` on, and advances it. Each hole can take milliseconds.
+int Environment::release_some(MDB_txn* txn, std::size_t end_id, std::size_t* page) const {
+  std::vector<bool> is_free(16384);
+  MDB_stat table{};
+  int error = ::mdb_stat(txn, records_, &table);
+  error = error != 0 ? error : find_free_pages(txn, end_id, *page, &is_free);
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(10);
+  for (auto run = is_free.begin();
+       error == 0 && run != is_free.end() && std::chrono::steady_clock::now() < deadline;) {
+    const auto end = std::find(run, is_free.end(), !*run);
+    if (*run && ::fallocate(file_, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                            static_cast<off_t>(*page * table.ms_psize),
+                            (end - run) * table.ms_psize) != 0) {
+      error = errno;
+    }
+    *page += static_cast<std::size_t>(end - run);
+    run = end;
+  }
+  return error;
+}
+
 EngineStats Environment::stats() {
   EngineStats found;
+  if (struct stat file{}; ::fstat(file_, &file) == 0) {
+    found.disk_bytes = static_cast<std::uint64_t>(file.st_blocks) * S_BLKSIZE;
+  }
   static_cast<void>(read([&](MDB_txn* txn) {
     MDB_envinfo info;
     MDB_stat stat;
@@ -332,7 +425,6 @@ EngineStats Environment::stats() {
       found.records = stat.ms_entries;
       found.data_bytes =
           (stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
-      found.disk_bytes = (info.me_last_pgno + 1) * stat.ms_psize;
       found.others = {{"map-bytes", info.me_mapsize},
                       {"tree-depth", stat.ms_depth},
                       {"readers", info.me_numreaders}};
@@ -434,8 +526,6 @@ int apply_operation(MDB_txn* txn, MDB_dbi records, const WriteBatch::Operation& 
              ? store(txn, records, operation.key, operation.value)
              : drop(txn, records, operation.key);
 }
-
-using Cursor = std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)>;
 
 // A batch of scan results in key order. They are copies, so they outlive the LMDB transaction.
 class Page {
@@ -612,6 +702,22 @@ class LmdbEngine : public Engine {
 
   EngineStats stats() override { return environment_->stats(); }
 
+  Status compact(std::atomic<bool>* stop) override {
+    Status status;
+    for (std::string from; status.ok() && !*stop;) {
+      const auto no_copy = environment_->exclude_copies();
+      Page page;
+      status = environment_->write([&](MDB_txn* txn) { return repack(txn, from, &page); });
+      status = status.not_found() ? Status() : status;
+      if (!page.full()) {
+        break;
+      }
+      from = page.last_key();
+    }
+    const Status released = environment_->release_free_pages(*stop);
+    return status.ok() ? released : status;
+  }
+
   Status checkpoint(const std::string& dir) override {
     return checkpoint_and_notify(dir, [] {});
   }
@@ -642,6 +748,32 @@ class LmdbEngine : public Engine {
   }
 
  private:
+  // Reads the records after `from` into `page` and inserts them again, because LMDB merges leaves
+  // only when a deletion leaves them a quarter full. Returns MDB_NOTFOUND if that saves no leaves.
+  int repack(MDB_txn* txn, std::string_view from, Page* page) const {
+    MDB_stat before{};
+    MDB_stat after{};
+    page->clear();
+    int error = ::mdb_stat(txn, records_, &before);
+    error = error != 0 ? error : read_page(txn, records_, {from, {}, true}, page);
+    const auto change = [&](WriteBatch::Kind kind, auto is_selected) {
+      std::size_t index = 0;
+      page->visit([&](std::string_view key, std::string_view value) {
+        // A larger value has pages of its own.
+        if (error == 0 && value.size() < before.ms_psize / 2 && is_selected(index++)) {
+          error = apply_operation(txn, records_, {kind, key, value});
+        }
+        return error == 0;
+      });
+    };
+    change(WriteBatch::Kind::kDelete, [](std::size_t) { return true; });
+    // Ascending inserts leave each leaf half full, so a second pass adds the remaining third.
+    change(WriteBatch::Kind::kPut, [](std::size_t index) { return index % 3 != 0; });
+    change(WriteBatch::Kind::kPut, [](std::size_t index) { return index % 3 == 0; });
+    error = error != 0 ? error : ::mdb_stat(txn, records_, &after);
+    return error != 0 || after.ms_leaf_pages < before.ms_leaf_pages ? error : MDB_NOTFOUND;
+  }
+
   // Removes up to about kErasedAtOnceMax keys of the range. Keys are deleted individually because
   // several long keys can share one LMDB record, and the range may cover only some of them.
   int erase_some(MDB_txn* txn, const Range& range, bool* more) const {

@@ -7,15 +7,19 @@
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
+#include <filesystem>
 #include <memory>
 #include <mutex>
 #include <shared_mutex>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -109,6 +113,25 @@ Status try_writing(const std::string& dir) {
   return file_status("write", path, error);
 }
 
+// Checkpoints share files through hard links. Rewriting those takes space instead of freeing any.
+Status check_room_for_linked_files(const std::string& dir) {
+  namespace fs = std::filesystem;
+  std::uint64_t linked_bytes = 0;
+  std::error_code error;
+  for (fs::directory_iterator file(dir, error), end; !error && file != end; file.increment(error)) {
+    struct stat found {};
+    if (::stat(file->path().c_str(), &found) == 0 && S_ISREG(found.st_mode) && found.st_nlink > 1) {
+      linked_bytes += static_cast<std::uint64_t>(found.st_size);
+    }
+  }
+  if (error || linked_bytes <= fs::space(dir, error).available / 2) {
+    return file_status("read", dir, error.value());
+  }
+  return Status(StatusCode::kNoSpace,
+                "backups or the checkpoint of SAVE keep " + std::to_string(linked_bytes >> 20) +
+                    " MB of the data files on this disk; delete them or move them to another disk");
+}
+
 struct PinnedSlice {
   PinnedSlice() noexcept {}  // NOLINT: PinnableSlice() does not throw but is not noexcept
   rocksdb::PinnableSlice slice;
@@ -171,6 +194,7 @@ class RocksdbEngine : public Engine {
     options.disableWAL = durability == Durability::kNone;
     options.sync = durability == Durability::kGroup;
     return change([&](rocksdb::DB& db) {
+      wait_for_room(batch.payload_bytes());
       return batch.empty() ? db.FlushWAL(true) : db.Write(options, &writes);
     });
   }
@@ -178,14 +202,19 @@ class RocksdbEngine : public Engine {
   // Writes a table file directly, which avoids RocksDB's write-ahead log and memtable.
   Status load_sorted(const std::function<bool(WriteBatch*)>& next) override {
     return change([&](rocksdb::DB& db) {
-      if (property("rocksdb.actual-delayed-write-rate") != 0 ||
+      if (is_short_of_room() || property("rocksdb.actual-delayed-write-rate") != 0 ||
           property("rocksdb.is-write-stopped") != 0) {
         return rocksdb::Status::NotSupported();  // Only ordinary writes wait for compactions.
       }
       // Before version 7.10, RocksDB can misorder an ingested file and an older memtable.
       rocksdb::Status status = db.Flush(rocksdb::FlushOptions());
-      if (status.ok()) {
-        status = write_incoming(next);
+      if (status.ok() && is_large_and_flat()) {
+        // The file would land just above the last level, and one compaction would rewrite it all.
+        return rocksdb::Status::NotSupported();
+      }
+      if (status.ok() && !write_incoming(next).ok()) {
+        // The database is untouched and need not be reopened. apply() reports a lasting error.
+        status = rocksdb::Status::NotSupported();
       }
       if (status.ok()) {
         rocksdb::IngestExternalFileOptions options;
@@ -282,6 +311,24 @@ class RocksdbEngine : public Engine {
                                                                       : to_status(status);
   }
 
+  // This does not use change(). Reopening can lose unlogged writes, so a write must fail first.
+  Status compact(std::atomic<bool>* stop) override {
+    const std::shared_lock lock(gate_);
+    if (db_ == nullptr || needs_reopen_) {
+      return Status(StatusCode::kIoError, "rocksdb: the database is not writable");
+    }
+    if (Status status = check_room_for_linked_files(dir_); !status.ok()) {
+      return status;
+    }
+    rocksdb::CompactRangeOptions options;
+    options.exclusive_manual_compaction = false;
+    // A file can move to the last level with its deletion markers, which would slow down scans.
+    options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    options.canceled = stop;
+    const rocksdb::Status flushed = db_->Flush(rocksdb::FlushOptions());
+    return to_status(flushed.ok() ? db_->CompactRange(options, nullptr, nullptr) : flushed);
+  }
+
   Status checkpoint(const std::string& dir) override {
     const std::shared_lock lock(gate_);
     if (db_ == nullptr) {
@@ -361,6 +408,34 @@ class RocksdbEngine : public Engine {
     return to_status(status);
   }
 
+  // Returns whether further writes could take the space that compactions need.
+  bool is_short_of_room() {
+    const std::uint64_t needed =
+        std::min(3 * options_.max_compaction_bytes,
+                 property("rocksdb.total-sst-files-size") + options_.write_buffer_size);
+    std::error_code unknown;
+    return std::filesystem::space(dir_, unknown).available < needed;
+  }
+
+  // Stalls writes while compactions may still free space, because overwrites can add garbage faster
+  // than they remove it. A file system does not announce free space, so this polls.
+  void wait_for_room(std::uint64_t bytes) {
+    if (bytes == 0 || (unchecked_bytes_ += bytes) < options_.write_buffer_size / 2) {
+      return;
+    }
+    unchecked_bytes_ = 0;
+    while (property("rocksdb.num-running-compactions") != 0 && is_short_of_room()) {
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+  }
+
+  // Returns whether all files are in the last level, and are too much for one compaction.
+  bool is_large_and_flat() {
+    rocksdb::ColumnFamilyMetaData all;
+    db_->GetColumnFamilyMetaData(&all);
+    return all.size > options_.max_compaction_bytes && all.levels.back().size == all.size;
+  }
+
   std::string incoming_path() const { return dir_ + "/INCOMING"; }
   // The file usually does not exist. If it cannot be removed, write_incoming() reports that.
   void remove_incoming() { options_.env->DeleteFile(incoming_path()).PermitUncheckedError(); }
@@ -421,6 +496,7 @@ class RocksdbEngine : public Engine {
   std::shared_mutex gate_;
   std::unique_ptr<rocksdb::DB> db_;
   std::atomic<bool> needs_reopen_;
+  std::atomic<std::uint64_t> unchecked_bytes_ = 0;  // Written since wait_for_room() last looked.
   const std::string dir_;
 };
 

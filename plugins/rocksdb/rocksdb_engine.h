@@ -10,7 +10,7 @@ namespace kindred::plugins::rocks {
 // The settings and their defaults are (see rocksdb_options.cc):
 //   block-cache-bytes [256 MiB], write-buffer-bytes [64 MiB], write-buffers-max [3],
 //   log-bytes-max [512 MiB], open-files-max [512], bloom-bits-per-key [10],
-//   background-jobs-max [2], compression [lz4] (lz4 | none)
+//   background-jobs-max [2], compaction-bytes-max [1 GiB], compression [lz4] (lz4 | none)
 inline constexpr Capabilities kCapabilities = {
     .try_get = true, .persistent = true, .can_sync = true, .checkpoint = true};
 

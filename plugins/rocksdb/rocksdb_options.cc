@@ -188,6 +188,25 @@ void set_tables(std::uint64_t block_cache_bytes, std::uint64_t bloom_bits_per_ke
   options->table_factory.reset(rocksdb::NewBlockBasedTableFactory(tables));
 }
 
+// A compaction deletes its inputs only at its end, so its size is the free space that it needs.
+void limit_compactions(std::uint64_t bytes_max, rocksdb::Options* options) {
+  const auto lower = [](auto& option, std::uint64_t limit) {
+    using Number = std::remove_reference_t<decltype(option)>;
+    option = static_cast<Number>(std::min(static_cast<std::uint64_t>(option), limit));
+  };
+  options->max_compaction_bytes = bytes_max;
+  // A file is compacted with about ten files of the next level.
+  lower(options->target_file_size_base, bytes_max / 16);
+  lower(options->target_file_size_multiplier,
+        options->target_file_size_base > bytes_max / 128 ? 1 : 2);
+  // All of level 0 is compacted with all of the next level.
+  const std::uint64_t files = std::max<std::uint64_t>(bytes_max / options->write_buffer_size, 8);
+  lower(options->level0_slowdown_writes_trigger, files);
+  lower(options->level0_stop_writes_trigger, files * 3 / 2);
+  lower(options->max_bytes_for_level_base, bytes_max / 4);
+  lower(options->max_manifest_file_size, bytes_max / 16);
+}
+
 // Disables periodic statistics work and logs only warnings and errors.
 void set_quiet(rocksdb::Options* options) {
   options->stats_dump_period_sec = 0;
@@ -218,6 +237,8 @@ Status make_options(const OpenOptions& requested, rocksdb::Options* options) {
   const std::uint64_t open_files_max = reader.number("open-files-max", 512, 64, 1000000);
   const std::uint64_t bloom_bits_per_key = reader.number("bloom-bits-per-key", 10, 0, 32);
   const std::uint64_t background_jobs_max = reader.number("background-jobs-max", 2, 2, 64);
+  const std::uint64_t compaction_bytes_max =
+      reader.number("compaction-bytes-max", 1024 * kMiB, kMiB, kTiB);
   const std::string_view compression = reader.text("compression", "lz4");
   if (compression != "lz4" && compression != "none") {
     reader.refuse("engine setting 'compression' must be lz4 or none, not '" +
@@ -253,6 +274,7 @@ Status make_options(const OpenOptions& requested, rocksdb::Options* options) {
     options->target_file_size_base = options->max_bytes_for_level_base / 4;
     options->target_file_size_multiplier = 2;
   }
+  limit_compactions(compaction_bytes_max, options);
   // Disable preallocation, which would make even a tiny log occupy a full write buffer's size on
   // disk.
   options->allow_fallocate = false;

@@ -76,7 +76,7 @@ class Leadership final : public core::GroupLogs {
   bool pause_procedures(const std::vector<NodeId>& nodes);
   bool settle_logs();
   bool resume_procedures();
-  bool is_paused() const { return context_.pause.has_value(); }
+  bool is_paused() const override { return context_.pause.has_value(); }
 
   Pending pending(const KeyRef& key) const override { return find_pending(key.partition, &key); }
   Pending pending(uint16_t partition) const override { return find_pending(partition, nullptr); }

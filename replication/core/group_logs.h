@@ -54,6 +54,8 @@ class GroupLogs {
   virtual void on_key_changed(const KeyRef& key) = 0;
   /// Returns true if this replica may still apply a log entry for the key, now or after a restart.
   virtual bool may_apply(const KeyRef& key) const = 0;
+  /// Returns whether a backup has paused the procedures, so that the nodes can make checkpoints.
+  virtual bool is_paused() const = 0;
 
   /// Sets `position` to the log position that a replica must reach after copying its data from this
   /// one. If no entry is known to be committed in the current term, requests a leader and returns

@@ -60,6 +60,8 @@ struct ShardMetrics {
   uint64_t loaded_bytes = 0;
   uint64_t stored_elements = 0;
   uint64_t stored_bytes = 0;
+  /// The approximate size of the data that was removed, not counting released files of pages.
+  uint64_t deleted_bytes = 0;
   uint64_t read_repairs = 0;
   /// Read repairs skipped because they were duplicates or exceeded the bandwidth budget.
   uint64_t read_repairs_skipped = 0;

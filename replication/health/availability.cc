@@ -139,6 +139,23 @@ std::vector<PartitionIndex> Availability::unavailable_partitions() const {
   return unavailable;
 }
 
+size_t Availability::count_quorums() const {
+  size_t count = 0;
+  for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
+    for (const core::QuorumDefaults& quorum : quorums_of(partition)) {
+      count += has_quorums(partition, quorum) ? 1 : 0;
+      if (!is_local(partition, quorum)) {
+        continue;
+      }
+      for (const NodeId node : cluster_.serving_replicas(partition)) {
+        count +=
+            has_local_quorums(partition, quorum, cluster_.find_member(node)->datacenter) ? 1 : 0;
+      }
+    }
+  }
+  return count;
+}
+
 std::vector<PartitionIndex> Availability::partitions_that_need(const membership::Member& node,
                                                                const Availability& before) const {
   std::vector<PartitionIndex> needing;

@@ -24,6 +24,8 @@ class Availability {
   /// Returns, in ascending order, the partitions in which the primaries cannot serve an atomic
   /// command, or a read or write with the configured global quorums.
   std::vector<PartitionIndex> unavailable_partitions() const;
+  /// Counts the global and local quorums that can be met, for comparison with another situation.
+  size_t count_quorums() const;
   /// Returns the partitions that cannot do without `node`, in ascending order. The node must be
   /// absent from this object's reports. `before` describes the cluster while it still runs.
   std::vector<PartitionIndex> partitions_that_need(const membership::Member& node,

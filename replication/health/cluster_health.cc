@@ -151,6 +151,20 @@ void ClusterHealth::recompute() {
   unavailable_ = availability.unavailable_partitions();
   serves_any_key_ = availability.serves_any_key(local_.self);
 
+  const auto quorums_if_full_members = [this](bool refuse_writes) {
+    Reports assumed = reports_;
+    for (auto& [member, report] : assumed) {
+      report.refuses_writes = report.uses_disk_reserve ? refuse_writes : report.refuses_writes;
+    }
+    return Availability(*local_.cluster, local_.quorum, assumed).count_quorums();
+  };
+  are_disks_full_ = needs_full_members_ = false;
+  if (std::ranges::any_of(reports_, [](const auto& one) { return one.second.uses_disk_reserve; })) {
+    const size_t possible = quorums_if_full_members(/*refuse_writes=*/false);
+    are_disks_full_ = quorums_if_full_members(/*refuse_writes=*/true) < possible;
+    needs_full_members_ = availability.count_quorums() < possible;
+  }
+
   std::vector<NodeId> departing;
   for (const auto& [member, report] : reports_) {
     if (report.lifecycle == Lifecycle::kDrained || report.lifecycle == Lifecycle::kStopping) {

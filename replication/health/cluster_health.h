@@ -83,6 +83,11 @@ class ClusterHealth {
   const Reports& reports() const { return reports_; }
   const std::vector<PartitionIndex>& unavailable_partitions() const { return unavailable_; }
   bool serves_any_key() const { return serves_any_key_; }
+  /// Returns true if some partition has its quorums only thanks to members that use their disk
+  /// reserve. Commands that add data must then be refused.
+  bool are_disks_full() const { return are_disks_full_; }
+  /// Returns true if a quorum is missing because such members refuse writes.
+  bool needs_full_members() const { return needs_full_members_; }
   /// Returns true if the member is drained or stopping.
   bool is_departing(NodeId member) const;
   /// Returns the highest memory pressure of any live peer. A replica never refuses replicated
@@ -115,6 +120,8 @@ class ClusterHealth {
   std::vector<PartitionIndex> unavailable_;
   std::vector<NodeId> departing_;
   bool serves_any_key_ = false;
+  bool are_disks_full_ = false;
+  bool needs_full_members_ = false;
 };
 
 }  // namespace kindred::health

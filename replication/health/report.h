@@ -26,13 +26,16 @@ struct Report {
   /// The partitions whose replicas on the node do not count towards quorums yet, sorted.
   std::vector<uint16_t> bootstrapping = {};
   std::vector<NodeId> unreachable = {};  // The members that the node considers down, sorted.
+  bool uses_disk_reserve = false;        // True if less than `disk-reserve` is free.
 
   bool is_healthy() const {
-    return lifecycle == Lifecycle::kRunning && !refuses_writes && bootstrapping.empty();
+    return lifecycle == Lifecycle::kRunning && !refuses_writes && !uses_disk_reserve &&
+           bootstrapping.empty();
   }
   static void fields(auto& io, auto& self) {
     io.choice(self.lifecycle, Lifecycle::kStopping);
-    io(self.generation, self.epoch, self.refuses_writes, self.bootstrapping, self.unreachable);
+    io(self.generation, self.epoch, self.refuses_writes, self.bootstrapping, self.unreachable,
+       self.uses_disk_reserve);
     io.check(std::ranges::is_sorted(self.bootstrapping) &&
              std::ranges::is_sorted(self.unreachable));
   }

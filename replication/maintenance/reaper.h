@@ -74,7 +74,8 @@ class Reaper {
     Round base = 0;
     Round round = 0;
     core::PartitionScanner scanner;
-    bool is_last = false;  // Whether the scan has reached the end of the partition.
+    bool is_large = false;  // Whether the round may remove as many keys as one in a cache.
+    bool is_last = false;   // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
     uint64_t item_bytes = 0;
     std::vector<CounterFolder::Candidate> folds;
@@ -95,6 +96,7 @@ class Reaper {
   NodeId find_blocking_node(uint16_t partition) const;
   bool is_round_current(const ActiveRound& batch) const;
   bool is_cache() const { return core_.config.cache.evicts(); }
+  bool reaps_early(uint16_t partition, Now now);
   bool is_worth_scanning(uint16_t partition, Now now);
   bool is_full(const ActiveRound& batch) const;
   uint64_t grace_ms(const KeyRef& key, const State& state) const;
@@ -122,6 +124,7 @@ class Reaper {
   struct Pass {
     KeyCursor cursor;       // The position at which the next scan resumes.
     bool is_begun = false;  // If false, the next scan starts from the beginning.
+    bool is_early = false;  // The result of reaps_early() when the scan began.
     bool is_dense = false;  // Whether the last batch of records had keys to remove.
     /// The earliest time at which a scanned key's grace period ends, so that it can be removed.
     uint64_t next_due_ms = UINT64_MAX;

@@ -212,6 +212,9 @@ void TreeKeeper::sweep(core::LocalReplica& replica, const core::VisitedKey& key,
                                                               {}, durability, token, now)
                                          : StoreStatus::kFailed;
   progress.must_repeat = progress.must_repeat || status == StoreStatus::kFailed;
+  if (status != StoreStatus::kFailed && entry.file == 0) {
+    core_.metrics.deleted_bytes += entry.full_size.bytes;
+  }
   if (is_durable && status == StoreStatus::kPending) {
     ++unsynced_erasures_;
     core_.stores.wait(token, [this, partition = entry.key.partition](bool ok, Now) {

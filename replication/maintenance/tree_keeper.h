@@ -56,7 +56,7 @@ class TreeKeeper {
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
 
-  bool may_erase() const { return !is_counting_ && core_.storage.accepts_writes(); }
+  bool may_erase() const { return !is_counting_ && core_.storage.accepts_deletions(); }
   bool find_tree_to_rebuild();
   void find_unchecked();
   void begin(uint32_t partition);

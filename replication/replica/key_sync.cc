@@ -97,7 +97,7 @@ void KeySync::begin(Run& run, Now now) {
   run.record = Value();
   if (run.kind == Kind::kInvite || run.kind == Kind::kList) {
     ask(run, now);
-  } else if (core_.storage.accepts_writes()) {
+  } else if (core_.storage.accepts_deletions()) {
     load(run, now, &KeySync::begin_walk);
   } else {
     run.phase = Run::Phase::kFailed;

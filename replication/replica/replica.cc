@@ -441,8 +441,9 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   if (!reply.digests_only &&
       core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed) {
     // Tombstones were removed during the read, so the page may mix data from before and after that
-    // cleanup round.
-    reply.status = FetchStatus::kFailed;
+    // cleanup round. A SCAN asks again after kBehind.
+    reply.status = core::TableId::kind_of(reply.id) == core::IdKind::kScan ? FetchStatus::kBehind
+                                                                           : FetchStatus::kFailed;
     reply.done = false;
     entries = {};
   }

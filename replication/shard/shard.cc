@@ -344,11 +344,13 @@ void Shard::tick(Now now) {
   coordinator_.tick(now);
   scanner_.tick(now);
   sync_.tick(now);
-  if (core_.storage.accepts_writes()) {
+  if (core_.storage.accepts_deletions()) {
     eraser_.tick(now);
-    bootstrap_.tick(now);
     ownership_handoff_.tick(now);
     hinted_handoff_.tick(now);
+  }
+  if (core_.storage.accepts_writes()) {
+    bootstrap_.tick(now);
     element_expirer_.tick(now);
     damage_repair_.tick(now);
   }

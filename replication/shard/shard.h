@@ -156,6 +156,9 @@ class Shard {
   /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
   /// if the engine still has every acknowledged write; otherwise the node must restart.
   void set_storage(StorageFault storage_fault);
+  /// See StorageHealth for these two.
+  void set_uses_reserve(bool is_on) { core_.storage.uses_reserve = is_on; }
+  void set_deleting_only(bool is_on) { core_.storage.is_deleting_only = is_on; }
   bool accepts_writes() const { return core_.storage.accepts_writes(); }
   /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
   void set_config(const core::ShardConfig& config) {

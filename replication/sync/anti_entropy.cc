@@ -42,7 +42,7 @@ void AntiEntropy::exchange_all(const Pairs& pairs, Reason reason, RepairReport r
 }
 
 void AntiEntropy::start_cycle(Now now) {
-  if (!core_.topology.has_cluster() || core_.draining || !core_.storage.accepts_writes()) {
+  if (!core_.topology.has_cluster() || core_.draining || !core_.storage.accepts_deletions()) {
     return;
   }
   // Check once per cycle whether the trees need resizing.
@@ -61,7 +61,9 @@ void AntiEntropy::start_cycle(Now now) {
       // One node of each pair initiates the exchange. The role alternates by partition and cycle,
       // because only the initiator sees the result.
       const bool is_initiator = (core_.self < peer) == ((partition + cycles_) % 2 == 0);
-      if (core_.topology.sites().is_local(peer) && is_initiator) {
+      // A replica that refuses the writes of its peers must fetch their deletions itself.
+      if ((core_.topology.sites().is_local(peer) && is_initiator) ||
+          (core_.storage.is_deleting_only && peer == core_.topology.others_up(partition).front())) {
         pairs.emplace(partition, peer);
       }
     }

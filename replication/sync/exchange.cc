@@ -84,7 +84,7 @@ bool Exchange::may_continue() const {
   const core::LocalReplica& replica = core_.replicas.at(partition_);
   return Transfer::may_continue() &&
          (is_handoff() ? replica.state == core::ReplicaState::kHandingOff &&
-                             replica.missed_round == 0 && core_.storage.accepts_writes()
+                             replica.missed_round == 0 && core_.storage.accepts_deletions()
                        : is_comparable(core_, partition_, flush_stamp_));
 }
 
@@ -108,12 +108,23 @@ void Exchange::advance() {
   if (ask_more()) {
     return;
   }
+  if (has_skipped_keys_) {
+    return finish(/*ok=*/false);
+  }
   const bool is_fruitless =
       !is_handoff() && result_.keys_compared > 0 && result_.keys_repaired == 0;
   if (is_fruitless && core_.replicas.at(partition_).tree.note_fruitless_exchange()) {
     core_.replicas.may_need_tree_rebuild = true;
   }
   finish(/*ok=*/true);
+}
+
+/// A replica without room goes on, because the remaining keys may have been deleted.
+void Exchange::on_merge_failed() {
+  has_skipped_keys_ = true;
+  if (!core_.storage.is_deleting_only || is_handoff()) {
+    finish(/*ok=*/false);
+  }
 }
 
 /// Selects the next key range to compare. Returns false if none is pending.
@@ -257,7 +268,8 @@ void Exchange::want_missing_keys(const KeyRef* next_local) {
     }
     ++result_.keys_compared;
     if (page_.front().digest != 0 && !is_handoff()) {
-      wanted_.push_back(std::move(page_.front().key));
+      core_.storage.is_deleting_only ? on_merge_failed()
+                                     : wanted_.push_back(std::move(page_.front().key));
     }
   }
 }
@@ -330,7 +342,7 @@ void Exchange::catch_up(const KeyRef& key) {
   const auto then = awaited([this](const replica::CaughtUp& caught_up, Now) {
     spend(caught_up.bytes);
     if (!caught_up.ok) {
-      return finish(/*ok=*/false);
+      return on_merge_failed();
     }
     result_.keys_repaired += caught_up.has_new_data || caught_up.is_ahead ? 1 : 0;
   });

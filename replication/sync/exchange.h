@@ -37,6 +37,7 @@ class Exchange final : public Transfer {
   const entropy::MerkleTree& tree() const { return core_.replicas.at(partition_).tree.tree(); }
   bool may_continue() const override;
   void advance() override;
+  void on_merge_failed() override;
   bool next_span();
   bool ask_more();
   void ask_tree(const entropy::TreeNodesQuery& query);
@@ -58,10 +59,11 @@ class Exchange final : public Transfer {
   /// The last key of the peer's current page of digests, unless that page ends the span.
   std::optional<KeyHolder> page_end_;
   bool has_page_ = false;
-  bool is_compared_ = false;      // Whether all local keys in the page's range have been read.
-  std::deque<PeerKey> page_;      // The entries of the page that have yet to be compared.
-  std::deque<KeyHolder> wanted_;  // The keys that have yet to be fetched.
-  size_t largest_record_ = 0;     // The size of the largest record fetched so far.
+  bool has_skipped_keys_ = false;  // Whether the local disk had no room for some keys.
+  bool is_compared_ = false;       // Whether all local keys in the page's range have been read.
+  std::deque<PeerKey> page_;       // The entries of the page that have yet to be compared.
+  std::deque<KeyHolder> wanted_;   // The keys that have yet to be fetched.
+  size_t largest_record_ = 0;      // The size of the largest record fetched so far.
 };
 
 /// Answers a peer's request for nodes of a Merkle tree. A replica answers only if it is fully

@@ -64,7 +64,8 @@ class HintedHandoff::Page final : public Transfer {
   };
 
   /// The target may be down, and each recipient checks the epoch of the message that it gets.
-  bool may_continue() const override { return true; }
+  /// A backup would miss a hint that moved between the checkpoints of its target and its holder.
+  bool may_continue() const override { return !core_.logs->is_paused(); }
   void on_merge_failed() override {}
 
   void advance() override {
@@ -114,7 +115,7 @@ class HintedHandoff::Page final : public Transfer {
                                         ? policy_.destination_of(peer_, entry.key.partition, now_)
                                         : lane_.destination;
     if (destination == Destination::kNone ||
-        (destination == Destination::kExpiring && !policy_.is_old(mark.since_ms, now_))) {
+        (destination == Destination::kExpiring && !policy_.is_old(peer_, mark.since_ms, now_))) {
       lane_.has_skipped = true;
       return spend(entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
@@ -188,6 +189,9 @@ class HintedHandoff::Page final : public Transfer {
       delivery->rejected_round = ack.round;
     } else if (ack.status == AckStatus::kStored || ack.status == AckStatus::kBootstrapping) {
       --delivery->acks_missing;
+    } else if (ack.status == AckStatus::kFailed && lane_.backoff_us == kBackoffMaxUs &&
+               delivery->destination == Destination::kToTarget) {
+      policy_.refusing_until_us_[peer_] = now_.mono_us + 6 * kBackoffMaxUs;
     }
     if (delivery->is_answered()) {
       forget(delivery->id);
@@ -305,10 +309,11 @@ HintedHandoff::Destination HintedHandoff::destination_of(NodeId target, uint16_t
   if (!core_.topology.cluster().holds(partition, target)) {
     return all_up(core_.topology.holders(partition)) ? Destination::kToHolders : Destination::kNone;
   }
-  if (core_.topology.is_up(target)) {
+  if (core_.topology.is_up(target) && !is_refusing(target, now)) {
     return Destination::kToTarget;
   }
-  return is_old(core_.hints.oldest_ms(target), now) ? Destination::kExpiring : Destination::kNone;
+  return is_old(target, core_.hints.oldest_ms(target), now) ? Destination::kExpiring
+                                                            : Destination::kNone;
 }
 
 /// Calls destination_of() for each partition that covers the same hash slots as `partition`, and
@@ -327,9 +332,16 @@ HintedHandoff::Destination HintedHandoff::destination_in_any_layer(NodeId target
 
 /// Returns whether a hint should go to the other replicas instead of waiting for its target. That
 /// is always the case if this node is leaving or being drained.
-bool HintedHandoff::is_old(uint64_t since_ms, Now now) const {
+bool HintedHandoff::is_old(NodeId target, uint64_t since_ms, Now now) const {
   const bool is_late = since_ms + core_.config.hint_ttl_ms < now.cluster_ms && core_.knows_time;
-  return core_.topology.is_leaving() || core_.yields || is_late;
+  return core_.topology.is_leaving() || core_.yields || is_late || is_refusing(target, now);
+}
+
+/// Returns whether the target has long been unable to store its hints. They would block reaping,
+/// which may be what frees its disk.
+bool HintedHandoff::is_refusing(NodeId target, Now now) const {
+  const auto found = refusing_until_us_.find(target);
+  return found != refusing_until_us_.end() && now.mono_us < found->second;
 }
 
 /// Selects the next partition in rotation that has deliverable hints. Returns false if none has.

@@ -155,6 +155,18 @@ uint64_t engine_number(const Config& config, std::string_view name, uint64_t oth
   return number.value_or(otherwise);
 }
 
+uint64_t full_reserve(uint64_t disk_bytes) {
+  return std::min(disk_bytes / 5, 4096 * kMiB);
+}
+
+/// Returns the reserve into which queued writes, logs and compactions must fit. An unknown disk
+/// counts as large.
+uint64_t planned_reserve(const Config& config) {
+  std::error_code unknown;
+  const uint64_t derived = full_reserve(std::filesystem::space(config.dir, unknown).capacity);
+  return std::clamp(std::max(config.disk_reserve_bytes, derived), 4 * kMiB, kMiB << 20);
+}
+
 uint64_t engine_files(const Config& config, uint64_t files_limit) {
   return config.storage_engine != "rocksdb"
              ? 0
@@ -221,6 +233,9 @@ MemoryPlan memory_plan(const Config& config) {
   plan.clients = clients.percent != 0 ? plan.budget / 100 * clients.percent : clients.bytes;
   plan.one_request = config.request_memory_limit_bytes != 0 ? config.request_memory_limit_bytes
                                                             : std::min(plan.budget / 4, 512 * kMiB);
+  if (config.storage_engine != "memory" && config.storage_engine != "redis") {
+    plan.storage_queue = std::min(plan.storage_queue, planned_reserve(config) / 4);
+  }
   if (config.storage_engine != "rocksdb") {
     plan.write_buffer = plan.read_cache = plan.memtables = plan.block_cache = 0;
     return plan;
@@ -239,10 +254,15 @@ std::vector<std::pair<std::string, std::string>> engine_settings(const Config& c
     return config.engine_settings;
   }
   const MemoryPlan plan = divide_budget(config);
+  const uint64_t reserve = planned_reserve(config);
+  const auto table_bytes = [reserve](uint64_t memory) {
+    return std::to_string(std::min(memory / kTablesPerBuffer, std::max(reserve / 64, kMiB / 4)));
+  };
   std::vector<std::pair<std::string, std::string>> settings = {
-      {"buffer-bytes", std::to_string(plan.write_buffer / kTablesPerBuffer)},
+      {"compaction-bytes-max", std::to_string(reserve / 4)},
+      {"buffer-bytes", table_bytes(plan.write_buffer)},
       {"read-cache-bytes", std::to_string(plan.read_cache)},
-      {"write-buffer-bytes", std::to_string(plan.memtables / kTablesPerBuffer)},
+      {"write-buffer-bytes", table_bytes(plan.memtables)},
       {"block-cache-bytes", std::to_string(std::min(plan.block_cache, kMiB << 20))},
       // Each compaction and scan holds one value from every table file that it merges.
       {"file-value-bytes", std::to_string(std::clamp(plan.budget / 1024, kMiB / 4, kMiB))},
@@ -251,6 +271,13 @@ std::vector<std::pair<std::string, std::string>> engine_settings(const Config& c
   };
   settings.insert(settings.end(), config.engine_settings.begin(), config.engine_settings.end());
   return settings;
+}
+
+// A compaction never needs more than a second copy of the data.
+uint64_t disk_reserve(const Config& config, uint64_t disk_bytes, uint64_t data_bytes) {
+  return config.disk_reserve_bytes != 0
+             ? config.disk_reserve_bytes
+             : std::min(full_reserve(disk_bytes), data_bytes + 256 * kMiB);
 }
 
 uint8_t worker_count(const Config& config, uint32_t cores, bool has_storage_threads) {

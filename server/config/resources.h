@@ -56,6 +56,9 @@ MemoryPlan memory_plan(const Config& config);
 /// ones, which take precedence.
 std::vector<std::pair<std::string, std::string>> engine_settings(const Config& config);
 
+/// Returns the effective disk-reserve of a node whose engine uses `data_bytes` of the disk.
+uint64_t disk_reserve(const Config& config, uint64_t disk_bytes, uint64_t data_bytes);
+
 /// Returns the number of worker threads for a process that may use `cores` cores.
 uint8_t worker_count(const Config& config, uint32_t cores, bool has_storage_threads);
 

@@ -18,6 +18,7 @@
 #include "server/node/cluster/view_publisher.h"
 #include "server/node/disk/backups.h"
 #include "server/node/disk/checkpoints.h"
+#include "server/node/disk/disk_space.h"
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/disk/storage_monitor.h"
@@ -125,6 +126,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};
   HealthHost health_{context_, channel_, membership_.state(), [this] { views_.refresh(); }};
+  DiskSpace disk_{context_, storage_, health_};
   ViewPublisher views_{context_, channel_, membership_.state(), health_.state()};
   NotificationService notifications_{
       workers_, shared_, channel_.surveys(),

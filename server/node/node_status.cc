@@ -126,6 +126,12 @@ metrics::NodeMetrics NodeStatus::snapshot(std::vector<metrics::WorkerMetrics> wo
   metrics.inventory_damaged = inventory_damaged_ + sources_.storage.salvaged_ranges_lost();
   metrics.storage_fault = sources_.storage.worst_fault();
   metrics.storage_error = sources_.storage.fault_text();
+  metrics.disk_reserve_bytes = context_.shared.disk_reserve_bytes;
+  if (metrics.storage_fault == StorageFault::kNone &&
+      sources_.health.local().report.uses_disk_reserve) {
+    metrics.storage_fault = StorageFault::kFull;
+    metrics.storage_error = "less than disk-reserve is free";
+  }
   metrics.backups = sources_.backups.metrics();
   metrics.saves = sources_.checkpoints.metrics();
   if (metrics.saves.begun_us != 0) {

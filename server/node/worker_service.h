@@ -15,6 +15,7 @@
 #include "server/node/cluster/membership_host.h"
 #include "server/node/disk/backups.h"
 #include "server/node/disk/checkpoints.h"
+#include "server/node/disk/disk_space.h"
 #include "server/node/node_status.h"
 #include "server/node/notification_service.h"
 #include "server/node/report/cluster_reporter.h"
@@ -32,6 +33,7 @@ class WorkerService final : public session::NodeService {
   struct NodeParts {
     MembershipHost& membership;
     HealthHost& health;
+    DiskSpace& disk;
     Backups& backups;
     ClusterReporter& reporter;
     KeyspaceChanges& keyspaces;
@@ -85,6 +87,9 @@ class WorkerService final : public session::NodeService {
   }
   void drain(ClientToken token, bool is_forced) override {
     on_main([=, this] { node_.health.drain(is_forced, status_reply(token)); });
+  }
+  void compact(ClientToken token) override {
+    on_main([=, this] { node_.disk.compact(status_reply(token)); });
   }
   void undrain(ClientToken token) override {
     on_main([=, this] {

@@ -112,6 +112,8 @@ struct NodeReport {
   uint64_t disk_free_bytes = 0;
   uint64_t disk_total_bytes = 0;  // The value is 0 if the file system could not be queried.
   bool is_disk_full = false;
+  bool are_disks_full = false;  // See ClusterHealth::are_disks_full().
+  uint64_t disk_reserve_bytes = 0;
   uint64_t memory_bytes = 0;
   uint64_t memory_limit_bytes = 0;
   uint64_t clients = 0;
@@ -139,7 +141,8 @@ struct NodeReport {
        self.memory_limit_bytes, self.clients, self.clients_max);
     io(self.scrub, self.damage_repairs);
     io(self.load, self.hints, self.transfer, self.waiting, self.backup, self.sites, self.cache);
-    io(self.is_disk_full, self.settings, self.resolvers);
+    io(self.is_disk_full, self.are_disks_full, self.disk_reserve_bytes, self.settings,
+       self.resolvers);
   }
 };
 

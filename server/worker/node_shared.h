@@ -91,8 +91,9 @@ struct NodeShared {
   std::atomic<uint32_t> client_count{0};
   /// The number of peers' writes that were dropped because the storage queue was full.
   std::atomic<uint64_t> shed_writes{0};
-  std::atomic<size_t> replica_queue_bytes{0};  // See StateStore::replica_queue().
-  std::atomic<uint64_t> last_save_s{0};        // The Unix time in seconds that LASTSAVE returns.
+  std::atomic<size_t> replica_queue_bytes{0};   // See StateStore::replica_queue().
+  std::atomic<uint64_t> last_save_s{0};         // The Unix time in seconds that LASTSAVE returns.
+  std::atomic<uint64_t> disk_reserve_bytes{0};  // The effective `disk-reserve`.
   /// The monotonic times at which node::StallWatchdog last found any worker stalled, and worker 0,
   /// which runs the links.
   std::atomic<uint64_t> stalled_us{0};

@@ -15,6 +15,11 @@ namespace {
 constexpr uint64_t kRoundPollUs = timing::kTickUs;
 constexpr uint64_t kRoundRetryUs = timing::kBackgroundResendUs;
 
+/// If this is true, the write cannot have been reaped, because that would have removed `state` too.
+bool is_older(const State& state, const Dot& write) {
+  return !state.never_written() && state.highest_stamp() < write.stamp;
+}
+
 }  // namespace
 
 void ReplicaWaits::begin(CoordinatedOp& op, const Operation& operation,
@@ -34,6 +39,15 @@ void ReplicaWaits::begin(CoordinatedOp& op, const Operation& operation,
   }
   const State& state = held.state;
   if (!holds_awaited(operation, state, now)) {
+    const Round reaped = core_.round_marks.rounds(op.key.partition()).committed;
+    if (core_.metrics.reaped_keys != 0 &&
+        std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
+          return state.context.covers(dot) || (dot.stamp < reaped && !is_older(state, dot));
+        })) {
+      // The key may have been deleted and reaped early. Only comparing the replicas can tell.
+      op.flags |= op_flag::kWholePartition | op_flag::kAwaitsHints;
+      return begin(op, operation, held, now);
+    }
     // The write may still be on its way to this replica.
     if (now.mono_us <
         op.started_us + 2 * core_.topology.partition_distance_us(op.key.partition())) {
@@ -66,10 +80,9 @@ bool ReplicaWaits::holds_awaited(const Operation& operation, const State& state,
       may_be_evicted ? stamp_unix_ms(core_.round_marks.rounds(operation.key.partition).committed)
                      : 0;
   return std::ranges::all_of(operation.context.covered.dots(), [&](const Dot& dot) {
-    // Reaping the write would also have removed an older state.
-    const bool is_older = !state.never_written() && state.highest_stamp() < dot.stamp;
     return state.context.covers(dot) || dot.stamp <= core_.topology.dead().up_to(operation.key) ||
-           (!is_older && stamp_unix_ms(dot.stamp) + core::kEvictedGraceMs <= reaped_ms) ||
+           (!is_older(state, dot) &&
+            stamp_unix_ms(dot.stamp) + core::kEvictedGraceMs <= reaped_ms) ||
            stamp_unix_ms(dot.stamp) + core_.config.tombstone_grace_ms < now.cluster_ms;
   });
 }

@@ -59,7 +59,7 @@ StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const 
 }
 
 bool HintStore::erase(const KeyRef& hint, const HintMark& before, HintRemoval why) {
-  if (!core_.storage.accepts_writes()) {
+  if (!core_.storage.accepts_deletions()) {
     return false;
   }
   if (core_.ports.store(hint, std::string_view(), Durability::kMemory, 0) == StoreStatus::kFailed) {

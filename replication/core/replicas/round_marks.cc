@@ -162,7 +162,7 @@ bool RoundMarks::persist(uint16_t partition) {
 }
 
 StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
-  if (!parts_.storage.accepts_writes()) {
+  if (!parts_.storage.accepts_deletions()) {
     return StoreStatus::kFailed;
   }
   State state;

@@ -109,7 +109,8 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
                                 Store store) {
   // The key's partition may have changed while the request waited.
   KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
-  if (!parts_.storage.accepts_writes() ||
+  const bool grows = after.size.bytes > before.size.bytes;
+  if (!(grows ? parts_.storage.accepts_writes() : parts_.storage.accepts_deletions()) ||
       (bytes >= kLargeValueBytes && !parts_.large.has_space_for(bytes))) {
     // Nothing was written or lost, so the replica keeps its writer id (actor).
     return StoreStatus::kFailed;
@@ -131,6 +132,12 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
   }
   if (before.file != 0 && before.file != after.file) {
     parts_.ports.release_file(key, before.file);
+  } else if (!grows) {
+    constexpr uint64_t kRecordOverheadBytes = 64;
+    // On a full disk, even the old copy of a rewritten record is worth a compaction.
+    const bool counts_all = parts_.storage.uses_reserve && before.file == 0;
+    parts_.metrics.deleted_bytes += before.size.bytes - (counts_all ? 0 : after.size.bytes) +
+                                    (after.written ? 0 : key.key.size() + kRecordOverheadBytes);
   }
   update_derived(key, before, after, now);
   if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {

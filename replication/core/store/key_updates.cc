@@ -210,7 +210,7 @@ void KeyUpdates::rewrite(bool is_loaded, const KeyRef& key, const LocalKeyState&
     is_rewriting_ = false;
   };
   const LocalReplica& replica = core_.replicas.at(key.partition);
-  if (!is_loaded || !core_.storage.accepts_writes() || !replica.is_assigned() ||
+  if (!is_loaded || !core_.storage.accepts_deletions() || !replica.is_assigned() ||
       replica.missed_round != 0 || held.state.never_written()) {
     return finish({}, now);
   }

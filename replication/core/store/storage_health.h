@@ -8,11 +8,16 @@ namespace kindred::core {
 /// hint or metadata fails immediately.
 struct StorageHealth {
   StorageFault fault = StorageFault::kNone;
+  bool uses_reserve = false;  // Less than `disk-reserve` is free.
+  /// The disk is nearly full. The shard behaves as after a fault, except that it can free space.
+  bool is_deleting_only = false;
 
-  bool accepts_writes() const { return fault == StorageFault::kNone; }
+  bool accepts_writes() const { return accepts_deletions() && !is_deleting_only; }
+  /// Returns whether round marks, and keys that do not grow, can be stored.
+  bool accepts_deletions() const { return fault == StorageFault::kNone; }
   /// Returns the error for a client whose write could not be stored.
   OutcomeCode write_error() const {
-    switch (fault) {
+    switch (is_deleting_only ? StorageFault::kFull : fault) {
       case StorageFault::kFull:
         return OutcomeCode::kStorageFull;
       case StorageFault::kReadOnly:

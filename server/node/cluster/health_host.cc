@@ -36,6 +36,7 @@ void HealthHost::refresh() {
     readiness_.tick(now_us);
   }
   health_.tick(now_us);
+  context_.shared.sessions.are_disks_full = health_.are_disks_full();
 
   const bool is_busy = drain_.is_handing_over() || (context_.state.is_ready && !shards_);
   // A tick examines every member, so a large cluster ticks less often.
@@ -69,6 +70,11 @@ void HealthHost::check_memory() {
   if (cache.maxmemory != 0 || worst != kNone) {
     memory_timer_.start(kMemoryCheckMs);
   }
+}
+
+void HealthHost::set_uses_disk_reserve(bool uses) {
+  uses_disk_reserve_ = uses;
+  refresh();
 }
 
 void HealthHost::member_down(NodeId member) {
@@ -162,7 +168,7 @@ void HealthHost::sample(std::function<void()> then) {
 }
 
 health::LocalView HealthHost::local_view() const {
-  health::Report report{.lifecycle = drain_.lifecycle()};
+  health::Report report{.lifecycle = drain_.lifecycle(), .uses_disk_reserve = uses_disk_reserve_};
   if (context_.state.is_stopping) {
     report.lifecycle = health::Lifecycle::kStopping;
   } else if (!context_.state.is_ready ||

@@ -30,6 +30,8 @@ class HealthHost final : private health::HealthPorts {
   /// Tells the peers if this node is over `maxmemory`, and passes their memory pressure to the
   /// sessions. Call this at startup and when `maxmemory` has changed. It then repeats as needed.
   void check_memory();
+  /// Tells the peers whether less than `disk-reserve` is free.
+  void set_uses_disk_reserve(bool uses);
   void member_down(NodeId member);
 
   void can_stop(std::string node, health::Drain::Done done);
@@ -66,6 +68,7 @@ class HealthHost final : private health::HealthPorts {
   health::Readiness readiness_{health_, *this};
   std::optional<Sample> shards_;  // Empty until the node has loaded its data.
   bool is_sampling_ = false;      // True while the sample that tick() requested is outstanding.
+  bool uses_disk_reserve_ = false;
   uint64_t tick_ms_ = 0;
   io::Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
   uint64_t next_memory_warning_us_ = 0;

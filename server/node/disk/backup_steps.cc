@@ -24,6 +24,7 @@ struct BackupSteps::Job {
   // Only the main thread uses the fields below.
   std::optional<Result<>> checkpointed;  // Unset until the checkpoint has been written.
   uint64_t paused_us = 0;
+  bool is_behind = false;  // The node cannot apply its logs, so it counts as a missing replica.
 };
 
 void BackupSteps::perform(snapshot::Step step, const snapshot::Plan& plan, const Done& done) {
@@ -38,7 +39,8 @@ void BackupSteps::perform(snapshot::Step step, const snapshot::Plan& plan, const
                              shard::Shard& shard) { return shard.pause_procedures(nodes); },
                          done);
     case snapshot::Step::kSettle:
-      return poll_shards(&shard::Shard::settle_logs, done);
+      return job_->is_behind ? done({snapshot::StepResult::Status::kDone})
+                             : poll_shards(&shard::Shard::settle_logs, done);
     case snapshot::Step::kCapture:
       return capture(done);
     case snapshot::Step::kResume:
@@ -93,12 +95,15 @@ void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
     return status.ok() ? job->writer.prepare()
                        : make_error(status.text() + "; check its disk and retry");
   };
-  checkpoints_.run(task, [this, done](const Result<>& prepared) {
+  checkpoints_.run(task, [this, job = job_, done](const Result<>& prepared) {
     if (!prepared) {
       return done(snapshot::StepResult::failure(prepared.error()));
     }
-    done({.status = snapshot::StepResult::Status::kDone,
-          .is_bootstrapping = !context_.workers.all_replicas_bootstrapped()});
+    poll_shards(&shard::Shard::accepts_writes, [this, job, done](const snapshot::StepResult& all) {
+      job->is_behind = all.status != snapshot::StepResult::Status::kDone;
+      done({.status = snapshot::StepResult::Status::kDone,
+            .is_bootstrapping = job->is_behind || !context_.workers.all_replicas_bootstrapped()});
+    });
   });
 }
 
@@ -129,7 +134,10 @@ void BackupSteps::capture(const Done& done) {
 
 void BackupSteps::resume(const Done& done) {
   last_pause_ms_ = (io::Loop::mono_us() - job_->paused_us) / 1000;
-  poll_shards(&shard::Shard::resume_procedures, [done](const snapshot::StepResult& result) {
+  const auto was_intact = [is_behind = job_->is_behind](shard::Shard& shard) {
+    return shard.resume_procedures() || is_behind;
+  };
+  poll_shards(was_intact, [done](const snapshot::StepResult& result) {
     done(result.status == snapshot::StepResult::Status::kDone
              ? result
              : snapshot::StepResult::failure(

@@ -96,7 +96,7 @@ bool waits_for_eviction(Session& session, const commands::CommandSpec& spec,
   return false;
 }
 
-/// Returns whether a valid request fails with kOutOfMemory if the cluster is full.
+/// Returns whether a valid request fails with OOM if the cluster is full.
 bool is_denied_when_full(Session& session, const commands::CommandSpec& spec,
                          std::span<const std::string_view> args) {
   const auto is_denied = [&session](const commands::CommandSpec& command,
@@ -143,6 +143,16 @@ bool AdmissionGate::has_capacity(const Session& session) const {
   return session.replies().in_flight() < hub_.settings().in_flight_max && !is_output_full(session);
 }
 
+const char* no_room_error(SessionHub& hub) {
+  if (hub.counters().cluster_pressure(hub.settings().cache) == health::MemoryPressure::kFull) {
+    return "OOM command not allowed when used memory > 'maxmemory'.";
+  }
+  return hub.counters().are_disks_full.load(std::memory_order_relaxed)
+             ? "OOM command not allowed when free disk space < 'disk-reserve'. Delete keys, "
+               "enlarge the disks or add nodes."
+             : nullptr;
+}
+
 AdmissionGate::Verdict AdmissionGate::screen(Session& session, const commands::CommandSpec* spec,
                                              std::span<const std::string_view> args) {
   if (is_paused() && (!pauses_only_writes_ || may_write(spec, session.transaction()))) {
@@ -159,6 +169,7 @@ AdmissionGate::Verdict AdmissionGate::screen(Session& session, const commands::C
     verdict.waits = waits_for_eviction(session, *spec, args, pressure);
     verdict.is_full = pressure == health::MemoryPressure::kFull;
   }
+  verdict.is_full |= hub_.counters().are_disks_full.load(std::memory_order_relaxed);
   if (verdict.waits) {
     wait(session.account(), Need::kRoomForWrites);
   }
@@ -187,8 +198,9 @@ AdmissionGate::Verdict AdmissionGate::check_storage() {
 Result<> AdmissionGate::enforce(Verdict verdict, Session& session,
                                 const commands::CommandSpec& spec,
                                 std::span<const std::string_view> args) {
-  if (verdict.is_full && is_denied_when_full(session, spec, args)) {
-    return make_error(std::string(kOutOfMemory));
+  if (const char* error = verdict.is_full ? no_room_error(session.hub()) : nullptr;
+      error != nullptr && is_denied_when_full(session, spec, args)) {
+    return make_error(error);
   }
   if (verdict.is_disk_stalled) {
     return make_error(

@@ -18,8 +18,9 @@ namespace kindred::session {
 class Session;
 class SessionHub;
 
-inline constexpr std::string_view kOutOfMemory =
-    "OOM command not allowed when used memory > 'maxmemory'.";
+/// Returns the error for commands that add data if `maxmemory` or the disk reserve is reached, and
+/// otherwise null.
+const char* no_room_error(SessionHub& hub);
 
 /// What a session can wait for at the AdmissionGate.
 enum class Need : uint8_t {
@@ -101,7 +102,7 @@ class AdmissionGate {
   /// How the state of the node affects a request.
   struct Verdict {
     bool waits = false;
-    bool is_full = false;          // A member is over `maxmemory`.
+    bool is_full = false;          // See no_room_error().
     bool is_disk_stalled = false;  // The request writes, and the storage engine makes no progress.
   };
   /// Applies CLIENT PAUSE, the limit on the storage queue and `maxmemory` to a request that has not

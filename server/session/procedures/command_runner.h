@@ -115,8 +115,8 @@ class CommandRunner {
   uint64_t asked_ms_ = 0;
   uint64_t verdict_ms_ = 0;
   bool has_run_script_ = false;
-  /// Whether the script's commands may fail with OOM. As in Redis, its first write ends that.
-  bool is_out_of_memory_ = false;
+  /// The error for the script's commands that add data. As in Redis, its first write clears it.
+  const char* no_room_error_ = nullptr;
 };
 
 class SessionHub;

@@ -89,6 +89,8 @@ class NodeService {
   /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
   /// status_done().
   virtual void drain(ClientToken token, bool is_forced) = 0;
+  /// Implements RING COMPACT. There is no timeout. Completes with status_done().
+  virtual void compact(ClientToken token) = 0;
   /// Implements RING UNDRAIN. Completes with status_done().
   virtual void undrain(ClientToken token) = 0;
   /// Implements RING CANSTOP. An empty `node` means this node. Completes with status_done().

@@ -156,10 +156,12 @@ PageCollector::Verdict PageCollector::check_record(std::string_view stored_key,
 plugins::Status PageCollector::erase_batch() {
   plugins::WriteBatch batch;
   size_t finished = 0;
+  uint64_t bytes = 0;
   while (finished < garbage_.size() && batch.size() < kErasedAtOnce) {
     Garbage& garbage = garbage_[finished];
     const std::string from = garbage.next_key;
-    const auto remove = [&](std::string_view key, std::string_view) {
+    const auto remove = [&](std::string_view key, std::string_view page) {
+      bytes += page.size();
       batch.remove(key);
       cache_.forget(garbage.file, record::number_in_page_key(key));
       garbage.next_key.assign(key);
@@ -178,6 +180,7 @@ plugins::Status PageCollector::erase_batch() {
       batch.empty() ? plugins::Status() : engine_.apply(batch, plugins::Durability::kAsync);
   if (status.ok()) {
     garbage_.erase(garbage_.begin(), garbage_.begin() + static_cast<std::ptrdiff_t>(finished));
+    erased_bytes_.fetch_add(bytes, std::memory_order_relaxed);
     erased_files_.fetch_add(finished, std::memory_order_relaxed);
   }
   return status;

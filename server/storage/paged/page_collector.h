@@ -44,6 +44,7 @@ class PageCollector {
   bool has_work() const { return has_work_.load(std::memory_order_relaxed); }
   /// Returns the number of files that have been erased completely.
   uint64_t erased_files() const { return erased_files_.load(std::memory_order_relaxed); }
+  uint64_t erased_bytes() const { return erased_bytes_.load(std::memory_order_relaxed); }
 
   /// Takes over the reported files, and a few more from the search.
   void begin_round();
@@ -74,6 +75,7 @@ class PageCollector {
   std::deque<Garbage> garbage_;
   std::atomic<bool> has_work_{false};
   std::atomic<uint64_t> erased_files_{0};
+  std::atomic<uint64_t> erased_bytes_{0};
 
   std::mutex mutex_;  // Guards the members below.
   std::vector<pages::FileId> suspects_;

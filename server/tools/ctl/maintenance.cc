@@ -1,4 +1,4 @@
-// The subcommands that repair a cluster, and that take and verify backups.
+// The subcommands that repair and compact a cluster, and that take and verify backups.
 #include <fmt/core.h>
 
 #include <algorithm>
@@ -156,6 +156,28 @@ Ending run_repair(NodeClient& node, Output& out, std::vector<uint64_t> partition
         {ExitCode::kUsage, fmt::format("partitions are numbered from 0 to {}", count - 1)});
   }
   return ClusterRepair(node, *report).run(out, partitions);
+}
+
+Ending run_compact(NodeClient& node, Output& out) {
+  const auto report = node.member_report(false);
+  KINDRED_TRY(report);
+  Json result = {{"compacted", Json::array()}, {"failed", Json::array()}};
+  std::optional<Failure> failure;
+  for (const Json& member : report->at("nodes")) {
+    const std::string name(text_at(member, "name"));
+    NodeClient client(node.endpoint_of(*report, member));
+    const Answer reply = [&] {
+      Stopwatch stopwatch;
+      return client.call_slow({"RING", "COMPACT"}, [&] { stopwatch.show("compacting " + name); });
+    }();
+    result[reply ? "compacted" : "failed"].push_back(name);
+    out.paragraph(fmt::format("{} {}.", reply ? "Compacted" : "Could not compact", name));
+    if (!reply) {
+      failure = reply.error();
+      failure->message.insert(0, name + ": ");
+    }
+  }
+  return failure ? out.fail(*failure, result) : out.finish(result);
 }
 
 Ending run_backup(NodeClient& node, Output& out, const std::string& name, bool may_be_partial) {

@@ -209,7 +209,8 @@ void ShardDriver::schedule_cycles() {
 }
 
 void ShardDriver::start_cycle() {
-  if (state_.config->anti_entropy_interval_ms != 0) {
+  // A node without room learns of deletions only through anti-entropy.
+  if (state_.config->anti_entropy_interval_ms != 0 || !shard_.accepts_writes()) {
     shard_.start_anti_entropy(state_.refresh_now());
   }
   shard_.start_reaping(state_.refresh_now());
@@ -669,14 +670,12 @@ bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
 }
 
 bool ShardDriver::has_space_for(size_t bytes) {
-  constexpr uint64_t kReservedBytesMax = uint64_t{256} << 20;
-  constexpr uint64_t kReservedShare = 20;
   if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
     return true;  // The engine does not use the local disk.
   }
   std::error_code unknown;
   const std::filesystem::space_info disk = std::filesystem::space(state_.config->dir, unknown);
-  const uint64_t reserved = std::min<uint64_t>(disk.capacity / kReservedShare, kReservedBytesMax);
+  const uint64_t reserved = state_.shared.disk_reserve_bytes / 4;
   return unknown || bytes + large_work_.bytes_for(self_) + reserved <= disk.available;
 }
 

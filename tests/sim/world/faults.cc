@@ -462,7 +462,10 @@ void Faults::break_disk() {
   Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   const auto storage_fault = prng.one_in(2) ? StorageFault::kFull : StorageFault::kReadOnly;
   const uint64_t length_us = prng.between(100'000, prng.one_in(3) ? 6'000'000 : 1'500'000);
-  if (node.is_ready() && node.disk_fault() == StorageFault::kNone) {
+  if (node.is_ready() && length_us % 3 == 0) {
+    cluster_.probes().add("deleting_only");
+    node.delete_only(length_us);
+  } else if (node.is_ready() && node.disk_fault() == StorageFault::kNone) {
     cluster_.probes().add("disk_fault");
     node.begin_disk_fault(storage_fault, length_us);
   }

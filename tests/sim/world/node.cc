@@ -320,6 +320,19 @@ void SimNode::begin_disk_fault(StorageFault storage_fault, uint64_t length_us) {
   });
 }
 
+void SimNode::delete_only(uint64_t length_us) {
+  for (const bool is_on : {true, false}) {
+    later(is_on ? 0 : length_us, [this, is_on] {
+      note(is_on ? "stores only deletions" : "has room again");
+      for (uint8_t shard = 0; shard < shard_count_; ++shard) {
+        if (shards_[shard] != nullptr) {
+          shards_[shard]->set_deleting_only(is_on);
+        }
+      }
+    });
+  }
+}
+
 void SimNode::note_refused_write() {
   if (!is_fault_reported_) {
     is_fault_reported_ = true;

@@ -154,6 +154,8 @@ class SimNode final : public membership::MembershipPorts {
 
   /// Makes the disk reject writes for a while. The shards are notified after the first rejection.
   void begin_disk_fault(StorageFault storage_fault, uint64_t length_us);
+  /// Simulates a disk that has used up half of its reserve.
+  void delete_only(uint64_t length_us);
   StorageFault disk_fault() const { return disk_fault_; }
   void note_refused_write();
 

@@ -256,7 +256,12 @@ void SimShardDriver::set_distance(NodeId peer, uint64_t distance_us) {
 void SimShardDriver::set_storage(StorageFault storage_fault) {
   begin(Step{});
   shard_.set_storage(storage_fault);
-  is_storage_failing_ = storage_fault != StorageFault::kNone;
+  end();
+}
+
+void SimShardDriver::set_deleting_only(bool is_on) {
+  begin(Step{});
+  shard_.set_deleting_only(is_on);
   end();
 }
 
@@ -704,7 +709,7 @@ SeenWrites SimShardDriver::held(uint32_t key) const {
     }
   }
   // While the engine takes no writes, reads merge committed effects from the log.
-  if (is_storage_failing_ && logged_writes_.contains(key)) {
+  if (!shard_.accepts_writes() && logged_writes_.contains(key)) {
     all = join(all, logged_writes_.at(key));
   }
   return step_.gathered_key == key ? join(all, step_.gathered) : all;

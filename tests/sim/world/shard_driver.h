@@ -56,6 +56,7 @@ class SimShardDriver final : public ShardPorts {
   /// Returns the key of the record at a disk index.
   KeyRef key_at(uint32_t disk_index) const;
   void set_storage(StorageFault storage_fault);
+  void set_deleting_only(bool is_on);
   void tick();
   /// Reports a record that was found on the disk at startup.
   void count_existing(uint32_t disk_index, const State& state);
@@ -160,7 +161,6 @@ class SimShardDriver final : public ShardPorts {
   eviction::MemoryStatus memory_;
   bool tick_due_ = false;
   bool slow_tick_due_ = false;
-  bool is_storage_failing_ = false;
   uint32_t bootstrapping_replicas_ = 0;
   uint64_t config_epoch_ = 0;
   KeyPartitions partitions_;

@@ -69,6 +69,50 @@ TEST_F(LmdbEngineTest, AFullFileRejectsBatchesUntilSpaceIsFreed) {
   EXPECT_TRUE(put(&engine, "key", value).ok());
 }
 
+TEST_F(LmdbEngineTest, CompactionFreesSpaceBesideReadsAndWrites) {
+  constexpr int kKeys = 6000;
+  const auto key = [](int number) { return std::to_string(number * 7919 % kKeys); };
+  const auto value = [](int number) {
+    return std::string(number % 101 == 0 ? 9000 : 500, 'v') + std::to_string(number);
+  };
+  const auto check = [&](Engine& engine, int number) {
+    std::string found;
+    EXPECT_TRUE(engine.get(key(number), &found).ok());
+    EXPECT_EQ(found, number % 3 == 0 ? value(number) : "tombstone");
+  };
+  OpenedEngine opened = open({{"sync-commits", "no"}});
+  Engine& engine = *opened.engine;
+  for (int number = 0; number < 2 * kKeys; ++number) {
+    const bool is_live = number < kKeys || number % 3 == 0;
+    ASSERT_TRUE(put(&engine, key(number), is_live ? value(number % kKeys) : "tombstone").ok());
+  }
+  const std::uint64_t before = engine.stats().disk_bytes;
+  std::atomic<bool> stop = false;
+  std::thread reader([&] {
+    for (int number = 0; !stop; number = (number + 1) % kKeys) {
+      check(engine, number);
+    }
+  });
+  std::thread writer([&] {
+    for (int number = 0; number < kKeys; number += 3) {
+      EXPECT_TRUE(put(&engine, key(number), value(number)).ok());
+    }
+  });
+  for (int round = 0; round < 5; ++round) {
+    EXPECT_TRUE(engine.compact(&stop).ok());
+  }
+  writer.join();
+  EXPECT_TRUE(engine.compact(&stop).ok());
+  stop = true;
+  reader.join();
+  EXPECT_LT(engine.stats().disk_bytes, before * 6 / 10);
+  opened.engine.reset();
+  opened = open({});
+  for (int number = 0; number < kKeys; ++number) {
+    check(*opened.engine, number);
+  }
+}
+
 TEST_F(LmdbEngineTest, TheMapGrowsWhileOthersReadAndScan) {
   const OpenedEngine opened = open({{"map-bytes", "1048576"}, {"sync-commits", "no"}});
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();

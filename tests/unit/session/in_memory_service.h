@@ -53,6 +53,7 @@ class InMemoryService final : public session::NodeService {
   void drain(ClientToken token, bool) override { hub_.status_done(token, {}); }
   void undrain(ClientToken token) override { hub_.status_done(token, {}); }
   void can_stop(ClientToken token, std::string) override { hub_.status_done(token, {}); }
+  void compact(ClientToken token) override { hub_.status_done(token, {}); }
   void clear_gossip(ClientToken token) override { hub_.status_done(token, {}); }
   void change_ring(ClientToken token, membership::RingChange) override {
     hub_.status_done(token,

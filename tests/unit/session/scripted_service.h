@@ -97,6 +97,7 @@ class ScriptedService final : public session::NodeService {
   void drain(ClientToken token, bool) override { other_tokens_.push_back(token); }
   void undrain(ClientToken token) override { other_tokens_.push_back(token); }
   void can_stop(ClientToken token, std::string) override { other_tokens_.push_back(token); }
+  void compact(ClientToken token) override { other_tokens_.push_back(token); }
   void clear_gossip(ClientToken token) override { other_tokens_.push_back(token); }
   void change_ring(ClientToken token, membership::RingChange request) override {
     ring_requests_.emplace_back(token, std::move(request));

@@ -1,0 +1,205 @@
+"""Tests that deleting keys rescues full disks, and that deleted keys cost nothing later."""
+
+import concurrent.futures
+import hashlib
+import itertools
+import subprocess
+import tempfile
+import unittest
+
+import redis
+from harness.cluster import Cluster, ctl_program
+from harness.disk import MIB, SmallDisk, may_mount
+from harness.wait import wait_until
+
+DIRECTIVES = {"durability": "group", "anti-entropy-interval-ms": 1000, "request-timeout-ms": 10000,
+              "ring-partitions": 32}
+FULL = "command not allowed when free disk space < 'disk-reserve'"
+
+
+def value_of(key):
+    """Returns an incompressible value. Every tenth is larger than a page."""
+    return hashlib.shake_128(key.encode()).digest(20_000 if key.endswith("0") else 900)
+
+
+def send(client, commands, raises=True):
+    replies = []
+    for begin in range(0, len(commands), 200):
+        pipeline = client.pipeline(transaction=False)
+        for command in commands[begin:begin + 200]:
+            pipeline.execute_command(*command)
+        replies += pipeline.execute(raise_on_error=raises)
+    return replies
+
+
+def used_mib(node):
+    return int(subprocess.run(["du", "-sm", node.data], capture_output=True, check=False).stdout.split()[0])
+
+
+class DiskSpaceTest(unittest.TestCase):
+    def start(self, engine, disks_mib):
+        """Starts a node for each size, where None stands for the machine's own disk."""
+        if any(disks_mib) and not may_mount():
+            self.skipTest("mounting a small file system takes root")
+        self.cluster = Cluster(len(disks_mib), {**DIRECTIVES, "storage-engine": engine,
+                                                "backup-dir": self.enterContext(tempfile.TemporaryDirectory())})
+        self.addCleanup(self.cluster.destroy)
+        for node, size in zip(self.cluster.nodes, disks_mib):
+            if size:
+                self.addCleanup(SmallDisk(node.data, size).unmount)
+        self.cluster.start()
+        self.clients = [redis.Redis(port=port, socket_timeout=60) for port in self.cluster.ports]
+        self.names = itertools.count()
+        return self.clients[0]
+
+    def fill(self, keys_max=float("inf")):
+        """Writes through all nodes until the disks are full, and returns the acknowledged keys."""
+        written = []
+
+        def write(client):
+            counter = f"counter:{next(self.names)}"
+            for count in itertools.count(1):
+                keys = [f"key:{next(self.names)}" for _ in range(30)]
+                replies = send(client, [("SET", key, value_of(key)) for key in keys] + [("INCR", counter)], False)
+                written.extend(key for key, reply in zip(keys, replies) if reply is True)
+                errors = [str(reply) for reply in replies if isinstance(reply, Exception)]
+                self.assertEqual([error for error in errors if FULL not in error], [])
+                if errors or len(written) >= keys_max:
+                    return
+                self.assertEqual(replies[-1], count)
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            list(pool.map(write, self.clients * 2))
+        return written
+
+    def fill_for_good(self):
+        written = []
+        while self.statuses().count("ok") > 1:
+            written += self.fill()
+            self.ctl("compact")
+        return written
+
+    def ctl(self, command, code=0):
+        done = subprocess.run([ctl_program(), "-p", str(self.cluster.ports[0]), command], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
+        self.assertEqual(done.returncode != 0, code != 0, done.stdout)
+        return " ".join(done.stdout.split())
+
+    def statuses(self):
+        return [client.info("persistence")["storage_status"] for client in self.clients]
+
+    def wait_for_room(self):
+        wait_until(lambda: set(self.statuses()) == {"ok"} and
+                   all(send(client, [("SET", "k", "v")], False) == [True] for client in self.clients),
+                   90, "all disks have room")
+
+    def check(self, keys):
+        found = send(self.clients[-1], [("GET", key) for key in keys])
+        self.assertEqual([key for key, value in zip(keys, found) if value != value_of(key)], [])
+
+    def check_rescue(self, engine):
+        client = self.start(engine, [96] * 3)
+        written = self.fill_for_good()
+        self.assertGreater(sum(map(len, map(value_of, written))), 48 * MIB)
+        self.assertRegex(self.ctl("status", 1), "have run out of disk space, and commands that add data fail")
+        for command in ("SET", "k", "v"), ("DPUT", "k", "", "v"), ("EVAL", "redis.call('incr', 'n')", 0):
+            self.assertRaisesRegex(redis.ResponseError, FULL, client.execute_command, *command)
+        self.cluster.kill()
+        self.cluster.start()
+        self.check(written)
+        self.assertEqual(client.pipeline().delete(written.pop()).execute(), [1])
+        deleted, kept = written[:len(written) // 2], written[len(written) // 2:]
+        self.assertEqual(set(send(client, [("DEL", key) for key in deleted])), {1})
+        self.wait_for_room()
+        self.check(kept + self.fill())
+        self.assertEqual(client.exists(*deleted[::10]), 0)
+        client.flushall()
+        wait_until(lambda: max(map(used_mib, self.cluster.nodes)) < 24, 60, "the flush frees the space")
+        self.wait_for_room()
+        self.assertEqual(self.cluster.stop(), [0] * 3)
+
+    def test_deleting_rescues_three_full_disks(self):
+        self.check_rescue("rocksdb")
+
+    def test_deleting_rescues_three_full_disks_with_lmdb(self):
+        self.check_rescue("lmdb")
+
+    def test_expiry_rescues_a_single_node(self):
+        client = self.start("rocksdb", [64])
+        send(client, [("PEXPIRE", key, 500) for key in self.fill()])
+        wait_until(lambda: used_mib(self.cluster.nodes[0]) < 24, 60, "expiry frees the space")
+        self.wait_for_room()
+
+    def test_scripts_cannot_use_up_the_reserve(self):
+        client = self.start("rocksdb", [64])
+        written = self.fill()
+        script = "redis.call('del', KEYS[1]) redis.call('set', KEYS[1], ARGV[1])"
+        with self.assertRaisesRegex(redis.ResponseError, "the disks are full"):
+            for key in written:
+                client.eval(script, 1, key, value_of(key + "0"))
+        self.check([key])
+        self.cluster.kill()
+        self.cluster.start()
+        wait_until(lambda: send(client, [("DEL", key)], False) == [1], 10, "the node returns")
+        send(client, [("DEL", key) for key in written[::2]])
+        self.wait_for_room()
+
+    def test_a_larger_node_rescues_three_full_disks(self):
+        self.start("rocksdb", [64] * 3)
+        written = self.fill_for_good()
+        self.cluster.add_node().start()
+        self.wait_for_room()
+        self.check(written)
+
+    def test_one_full_disk_fails_no_write_and_recovers_by_deletions(self):
+        client = self.start("rocksdb", [64, None, None])
+        send(client, [("HSET", "large", number, value_of(str(number))) for number in range(12_000)])
+        written = self.fill(14_000)
+        self.assertGreaterEqual(len(written), 14_000)
+        self.assertIn("stores only deletions", self.cluster.nodes[0].log())
+        self.assertIn("node-1 has run out of disk space, but all keys", self.ctl("status", 1))
+        self.ctl("backup")
+        send(client, [("DEL", key) for key in ["large", *written[:2000]]])
+        self.wait_for_room()
+        kept = written[2000::50]
+        wait_until(lambda: [reply[1] for reply in send(client, [("DGET", key, "LOCAL") for key in kept])]
+                   == [[value_of(key)] for key in kept], 60, "the node catches up")
+        self.assertNotIn("rejecting writes", self.cluster.nodes[0].log())
+
+    def test_an_idle_node_returns_the_space_of_deleted_keys(self):
+        for engine in "rocksdb", "lmdb":
+            with self.subTest(engine):
+                client, node = self.start(engine, [None]), self.cluster.nodes[0]
+                send(client, [("RPUSH", "large", value_of(f"{number}0")) for number in range(1500)])
+                written = self.fill(4000)
+                client.delete("large")
+                wait_until(lambda: used_mib(node) < 20, 30, "the space is returned")
+                send(client, [("DEL", key) for key in written[100:]])  # This is too little for that.
+                self.assertIn("Compacted node-1.", self.ctl("compact"))
+                self.assertLess(used_mib(node), 4)
+                self.check(written[:100])
+
+    def test_a_compaction_does_not_fill_the_disk_with_copies_of_a_checkpoint(self):
+        client = self.start("rocksdb", [64])
+        self.fill(13_000)
+        self.ctl("compact")
+        client.save()
+        self.assertIn("delete them or move them", self.ctl("compact", 1))
+
+    def test_the_cost_of_a_scan_follows_the_live_keys(self):
+        client = self.start("rocksdb", [None] * 3)
+        live = {b"live:%d" % number for number in range(10)}
+        client.mset(dict.fromkeys(live, "v"))
+        for batch in range(60):
+            jobs = {f"job:{batch}:{number}": "v" for number in range(500)}
+            client.mset(jobs)
+            client.delete(*jobs)
+        before = client.info("all")["peer_frames_sent"]
+        self.assertEqual(set(client.scan_iter()), live)
+        self.assertLess(client.info("all")["peer_frames_sent"] - before, 1500)
+        wait_until(lambda: all(one.info("versions")["tombstones"] < 1100 for one in self.clients), 60,
+                   "the tombstones are reaped")
+        self.assertEqual(set(client.keys()), live)
+
+
+if __name__ == "__main__":
+    unittest.main()
