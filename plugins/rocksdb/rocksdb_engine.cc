@@ -208,11 +208,8 @@ class RocksdbEngine : public Engine {
       }
       // Before version 7.10, RocksDB can misorder an ingested file and an older memtable.
       rocksdb::Status status = db.Flush(rocksdb::FlushOptions());
-      if (status.ok() && is_large_and_flat()) {
-        // The file would land just above the last level, and one compaction would rewrite it all.
-        return rocksdb::Status::NotSupported();
-      }
-      if (status.ok() && !write_incoming(next).ok()) {
+      rocksdb::ExternalSstFileInfo file;
+      if (status.ok() && (!write_incoming(next, &file).ok() || overlaps_too_much(file))) {
         // The database is untouched and need not be reopened. apply() reports a lasting error.
         status = rocksdb::Status::NotSupported();
       }
@@ -410,11 +407,21 @@ class RocksdbEngine : public Engine {
 
   // Returns whether further writes could take the space that compactions need.
   bool is_short_of_room() {
-    const std::uint64_t needed =
-        std::min(3 * options_.max_compaction_bytes,
-                 property("rocksdb.total-sst-files-size") + options_.write_buffer_size);
     std::error_code unknown;
-    return std::filesystem::space(dir_, unknown).available < needed;
+    const std::uint64_t room = std::filesystem::space(dir_, unknown).available;
+    if (room >= property("rocksdb.total-sst-files-size") + options_.write_buffer_size) {
+      return false;
+    }
+    // Level 0 and the next level in use are compacted at once, however far a burst has grown them.
+    const auto all = levels();
+    const std::uint64_t base = std::min(property("rocksdb.base-level"), all.size() - 1);
+    return room < 3 * options_.max_compaction_bytes + all[0].size + all[base].size;
+  }
+
+  bool is_compacting() {
+    return property("rocksdb.num-running-compactions") != 0 ||
+           (property("rocksdb.compaction-pending") != 0 &&
+            property("rocksdb.background-errors") == 0);
   }
 
   // Stalls writes while compactions may still free space, because overwrites can add garbage faster
@@ -424,23 +431,40 @@ class RocksdbEngine : public Engine {
       return;
     }
     unchecked_bytes_ = 0;
-    while (property("rocksdb.num-running-compactions") != 0 && is_short_of_room()) {
+    while (is_compacting() && is_short_of_room()) {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
   }
 
-  // Returns whether all files are in the last level, and are too much for one compaction.
-  bool is_large_and_flat() {
+  // An ingested file lands above the first level that it overlaps. Returns whether merging the two
+  // would be too much for one compaction.
+  bool overlaps_too_much(const rocksdb::ExternalSstFileInfo& file) {
+    for (const rocksdb::LevelMetaData& level : levels()) {
+      std::uint64_t bytes = 0;
+      for (const rocksdb::SstFileMetaData& other : level.files) {
+        if (other.smallestkey <= file.largest_key && other.largestkey >= file.smallest_key) {
+          bytes += other.size;
+        }
+      }
+      if (bytes != 0) {
+        return bytes > options_.max_compaction_bytes;
+      }
+    }
+    return false;
+  }
+
+  std::vector<rocksdb::LevelMetaData> levels() {
     rocksdb::ColumnFamilyMetaData all;
     db_->GetColumnFamilyMetaData(&all);
-    return all.size > options_.max_compaction_bytes && all.levels.back().size == all.size;
+    return std::move(all.levels);
   }
 
   std::string incoming_path() const { return dir_ + "/INCOMING"; }
   // The file usually does not exist. If it cannot be removed, write_incoming() reports that.
   void remove_incoming() { options_.env->DeleteFile(incoming_path()).PermitUncheckedError(); }
 
-  rocksdb::Status write_incoming(const std::function<bool(WriteBatch*)>& next) {
+  rocksdb::Status write_incoming(const std::function<bool(WriteBatch*)>& next,
+                                 rocksdb::ExternalSstFileInfo* file) {
     // A leftover file may be a hard link to a live table, so it must never be overwritten.
     if (!options_.env->FileExists(incoming_path()).IsNotFound()) {
       if (rocksdb::Status status = options_.env->DeleteFile(incoming_path()); !status.ok()) {
@@ -457,7 +481,7 @@ class RocksdbEngine : public Engine {
                                                 : writer.Delete(to_slice(key));
       }
     }
-    return status.ok() ? writer.Finish() : status;
+    return status.ok() ? writer.Finish(file) : status;
   }
 
   static rocksdb::Status erase_range(rocksdb::DB& db, std::string_view begin,

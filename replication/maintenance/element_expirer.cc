@@ -69,8 +69,9 @@ void ElementExpirer::tick(Now now) {
 }
 
 void ElementExpirer::rescan_partitions(Now now) {
-  if (tree_keeper_.active()) {
-    return;  // A running scan may already have passed the keys in question.
+  // A running scan may already have passed the keys in question.
+  if (tree_keeper_.active() || core_.topology.cluster().keeps_expired_data()) {
+    return;
   }
   for (const uint16_t partition : core_.field_expiries.take_incomplete(now.cluster_ms)) {
     tree_keeper_.rescan(partition);

@@ -536,7 +536,8 @@ void Reaper::finish_round(ActiveRound& batch, Now now) {
     due_.push_back(batch.partition);
   }
   for (const CounterFolder::Candidate& key : batch.folds) {
-    folder_.fold(key, batch.in_use, batch.shared_ms, now);
+    const bool drops_expired = !core_.topology.cluster().keeps_expired_data();
+    folder_.fold(key, batch.in_use, drops_expired ? batch.shared_ms : 0, now);
   }
   batch = ActiveRound{};
 }

@@ -159,7 +159,11 @@ void Log::keep(report::LogMessage kind, std::string_view text) {
       recent_[recent_.size() - 2].text == kind.text) {
     recent_.pop_back();
   } else if (recent_.size() == report::kRecentMessagesMax) {
-    recent_.pop_front();
+    // Routine messages may displace only half of the events.
+    const auto events =
+        static_cast<size_t>(std::ranges::count_if(recent_, &report::LogMessage::is_event));
+    recent_.erase(
+        std::ranges::find(recent_, events > recent_.size() / 2, &report::LogMessage::is_event));
   }
   recent_.push_back(std::move(kind));
 }

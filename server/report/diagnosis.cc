@@ -730,7 +730,7 @@ Finding check_import(const ClusterReport& report) {
       .title = fmt::format("The import from {} is unfinished.", source),
       .effect =
           "The imported data may be incomplete or out of date. Keys expire on time, but their "
-          "storage is not freed until the import ends.",
+          "storage is neither freed nor limited by `maxmemory` until the import ends.",
       .remedy =
           fmt::format("Complete it with `kindred-ctl import --follow {0} --finish`, or give it "
                       "up with `kindred-ctl import --follow {0} --detach`.",

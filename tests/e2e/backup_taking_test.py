@@ -14,6 +14,7 @@ import unittest
 import redis
 from harness.cluster import Cluster, ctl_program, server_program
 from harness.wait import wait_until
+from harness.wan import WanCluster
 
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "request-timeout-ms": 10000, "ring-partitions": 16}
 GUIDE = pathlib.Path(__file__).resolve().parents[2] / "docs" / "backup.md"
@@ -194,6 +195,16 @@ class BackupTakingTest(unittest.TestCase):
         self.assertRegex(ctl("verify", self.backups / "outage"), r"is\s+partial")
         wait_until(lambda: "The last backup is partial." in ctl("status", at=cluster.nodes[1]), 60, "it is reported")
         self.assertIn("is partial", ctl("restore", self.backups / "outage", at=self.start(1).nodes[0]))
+
+    def test_a_backup_fails_while_a_site_with_acknowledged_writes_is_cut_off(self):
+        cluster = WanCluster({"east": 1, "west": 1, "north": 1}, 5, {**DIRECTIVES, "backup-dir": self.backups})
+        self.addCleanup(cluster.destroy)
+        cluster.start()
+        cluster.isolate(cluster.site("west"))
+        client_of(cluster.site("west")[0]).set("stranded", 1)
+        for node in cluster.site("north") + cluster.site("east"):
+            cluster.wait_for_members(node, 2)
+        self.assertRaisesRegex(redis.ResponseError, "only on nodes that are down", back_up, node)
 
     def test_the_schedule_takes_one_backup_per_interval_and_outlives_its_node(self):
         cluster = self.start(3, {"backup-interval": 10**9})

@@ -213,6 +213,13 @@ class FollowTest(unittest.TestCase):
         self.assert_equal_contents([0])
         wait_until(events.get_message, 60, "the other field is removed")
 
+    def test_a_late_write_does_not_show_an_expired_collection_again(self):
+        self.target.config_set("unfinished-import", "source:6379")
+        run_all(self.target, ["RPUSH list a", "PEXPIRE list 50", "CLIENT IGNORE-EXPIRY ON"])
+        wait_until(lambda: not self.target.exists("list"), 30, "the list expires")
+        for length in range(2, 30):
+            self.assertEqual(run_all(self.target, ["MULTI", "RPUSH list a", "EXEC", "LLEN list"])[2:], [[length], 0])
+
     def test_data_that_expires_at_a_paused_source_is_no_difference(self):
         for program in ("redis-server", *NEWER_SOURCES):
             self.source = self.start_source(program=program)
@@ -297,6 +304,11 @@ class FollowTest(unittest.TestCase):
             wait_until(lambda: b"cluster_state:ok" in shard.run("CLUSTER INFO")[0], 60, "the shard is up")
             tools.append(self.caught_up(source=shard.port))
             shard.run(f"SET {{{key}}}old 1", "FLUSHALL", f"SET {key} 1", "WAIT 1 60000")
+        for tool in tools:
+            tool.kill()
+        self.target.config_set("unfinished-import", "")
+        tools = [self.caught_up(source=shard.port) for shard in shards.values()]
+        self.assertEqual([shard.client.info()["sync_full"] for shard in shards.values()], [2, 2], "no shard may resume")
         for tool in tools:
             self.assertIn("import-unfinished", self.problems())
             tool.finish()

@@ -196,7 +196,11 @@ class LoneNodesTest(unittest.TestCase):
     def test_unused_nodes_join_the_one_that_has_data(self):
         first, second, used = self.start(self.create(3))
         redis_cli(used.port, "SET", "key", "kept")
+        used.stop()
         self.restart_with_seeds(first)
+        wait_until(lambda: first.log().count(f"no answer yet from 127.0.0.1:{used.peer_port}\n") > 1, TIMEOUT_S,
+                   "the node keeps waiting instead of joining the empty one")
+        used.start()
         first.wait_for_log("two clusters", TIMEOUT_S)
         self.restart_with_seeds(second)
         second.wait_for_log("Giving up the unused cluster", TIMEOUT_S)
@@ -212,6 +216,7 @@ class LoneNodesTest(unittest.TestCase):
         for node, (write, _) in zip(nodes, uses):
             redis_cli(node.port, *write)
             node.kill()
+        self.nodes = other, partner
         self.restart_with_seeds(partner)
         partner.wait_ready()
         self.restart_with_seeds(other)

@@ -78,6 +78,8 @@ class LiveExportTest(unittest.TestCase):
         wait_for_keys([b"a"], [])
         self.client.swapdb(0, 7)
         wait_for_keys([], [b"a"])
+        self.target.run("SWAPDB 0 7")
+        wait_for_keys([], [b"a"])
         self.client.flushall()
         wait_for_keys([], [])
         self.node.kill()

@@ -56,6 +56,15 @@ class RdbStreamTest(unittest.TestCase):
         printed = self.fetch("--rdb", code=1).encode()
         self.assertRegex(self.file.read_bytes()[-500:] if self.file.exists() else printed, b"NOREPLICAS|NOQUORUM")
 
+    def test_siblings_are_refused_and_unexpectedly_large_values_are_all_sent(self):
+        self.start(1)
+        run_all(self.client, [f"SET {number} 1" for number in range(3000)] +
+                [("SET", f"{{a}}{number}", bytes(2 << 20)) for number in range(24)])
+        self.fetch("--rdb")
+        self.assertEqual(self.redis().client.dbsize(), 3024)
+        run_all(self.client, ["FLUSHALL", ("DPUT", "cart", "", "a"), ("DPUT", "cart", "", "b"), "SWAPDB 0 1"])
+        self.assertIn("a key has siblings", self.fetch("--rdb", code=1))
+
     def test_replicas_and_users_without_all_keys_are_refused(self):
         self.start(1)
         self.client.set("secret", 1)

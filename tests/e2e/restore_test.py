@@ -120,9 +120,11 @@ class TransferTest(RestoreCase):
     def test_evictions_fail_a_restore(self):
         self.start_source(1)
         self.client.mset({number: "x" * 100_000 for number in range(40)})
+        self.client.execute_command("ACL", "SETUSER", "shop", "on", ">secret")
         self.back_up()
         target = self.new_node({"maxmemory": "2mb", "maxmemory-policy": "allkeys-lru"})
         self.assertRegex(restore(target, self.backup, exit_code=1), r"has evicted \d+ keys so far; raise maxmemory")
+        self.assertIn("shop", str(connect(target).execute_command("ACL", "USERS")))
         wait_until(lambda: connect(target).info()["used_memory"] <= 2 << 20, 30, "the evictions end")
         connect(target).config_set("maxmemory", 0)
         restore(target, self.backup, "--existing", "replace")

@@ -62,6 +62,13 @@ class ScanSiblingsTest(unittest.TestCase):
             put(client, key, "ab" if number % 2 else "a", "FIELD", "field")
         self.assertEqual(with_siblings(client, "COUNT", 1000), sorted(keys[1::2]))
 
+    def test_keys_that_the_user_may_not_read_are_left_out(self):
+        client = connect(self.enterContext(Cluster(1, SETTINGS)).nodes[0])
+        for key in "open", "secret":
+            put(client, key, "ab")
+        client.execute_command("ACL", "SETUSER", "default", "resetkeys", "~open", "%W~secret")
+        self.assertEqual(with_siblings(client), ["open"])
+
     def test_siblings_that_no_single_replica_holds(self):
         cluster = self.enterContext(Cluster(2, {**SETTINGS, "hint-store-max": 0, "anti-entropy-interval-ms": 0,
                                                 "read-quorum": 1, "write-quorum": 1, "sloppy-quorum": "yes"}))

@@ -120,6 +120,7 @@ TEST(ReapProgress, MemoryForReapedKeysIsBounded) {
     most = std::max({most, copy(world, 1).reaped.size(), copy(world, 2).reaped.size()});
   };
   reap(world);
+  world.pass_ms(5000);  // The rounds wait for the background budget.
   EXPECT_GT(most, 8000U);
   EXPECT_LE(most, 8192U);
   for (NodeId id = 1; id <= 2; ++id) {

@@ -187,6 +187,12 @@ Outcome StagedTransaction::run(const Operation& operation) {
     key.is_written = true;
     key.argument_bytes += operation.value.size();
     term_.core.clock.observe(now_.cluster_ms, outcome.dot.stamp);
+    // A late write moves a passed expiry time to just after itself. Until then, the key would seem
+    // alive to other clients, so the commit waits.
+    if (const uint64_t moved_ms = stamp_unix_ms(outcome.dot.stamp) + 1;
+        time_.now_ms == kBeforeAnyExpiryMs && key.own.last_expiry_ms(moved_ms) > now_.cluster_ms) {
+      waits_until_us_ = now_.mono_us + (moved_ms - now_.cluster_ms) * 1000;
+    }
   }
   return outcome;
 }

@@ -319,8 +319,7 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
         "either restart the other nodes empty with this one as their seed, or move the keys with "
         "`kindred-ctl copy`; to do without the data, move this node's data directory away";
     // An established cluster keeps running, because a seed's address may have been reassigned.
-    const bool is_mutual = std::ranges::count(hello.seeds, self_.settings.peer_address) != 0;
-    if (is_lone_founder(self_.config()) || (is_mutual && self_.config().members.size() == 1)) {
+    if (self_.config().members.size() == 1) {
       self_.fail(conflict);
       return false;
     }
@@ -407,7 +406,7 @@ bool Discovery::is_own_cluster(const ConfigOffer& offer, LocalTime now) const {
 void Discovery::wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now) {
   const ClusterConfig& config = *offer.cluster_config;
   // Unused nodes give up their own clusters as they restart with seeds, so the conflict may pass.
-  if (const Result<> agreed = formation_->check_one_cluster(now.mono_us); !agreed) {
+  if (const Result<> agreed = formation_->check_may_join(config, now.mono_us); !agreed) {
     const bool has_asked = may_join_;
     forget_cluster();
     if (has_asked) {

@@ -240,6 +240,15 @@ Result<> Formation::check_complete(const Closure& closure, const Promise& promis
   return {};
 }
 
+Result<> Formation::check_may_join(const ClusterConfig& cluster, uint64_t mono_us) const {
+  const Closure reached = closure(mono_us);
+  // A lone node may have started without its seeds, while a silent seed holds the real cluster.
+  if (is_lone_founder(cluster) && !reached.unheard.empty()) {
+    return make_error("no answer yet from " + address_text(*reached.unheard.begin()));
+  }
+  return check_one_cluster(reached);
+}
+
 Result<> Formation::check_one_cluster(const Closure& closure) {
   const Hello* previous = nullptr;
   for (const auto& [id, hello] : closure.nodes) {

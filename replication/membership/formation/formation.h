@@ -101,8 +101,8 @@ class Formation {
   bool should_contact(const Address& address, uint64_t mono_us) const;
   /// Returns whether the node is one of this node's seeds, or of their seeds, and so on.
   bool is_node_of_closure(NodeId node, uint64_t mono_us) const;
-  /// Fails if the seeds, their seeds and so on are members of different clusters.
-  Result<> check_one_cluster(uint64_t mono_us) const { return check_one_cluster(closure(mono_us)); }
+  /// Fails if the seeds, their seeds and so on may lead to another cluster than this one.
+  Result<> check_may_join(const ClusterConfig& cluster, uint64_t mono_us) const;
   /// Returns whether the node that used this data directory has since reported a different one, for
   /// example after a wipe. Delayed messages that carry the old directory id must be ignored.
   bool is_superseded(DirectoryId directory) const { return superseded_.contains(directory); }

@@ -224,6 +224,10 @@ uint8_t number_of_database(Call& call, DatabaseId id) {
   return number;
 }
 
+bool has_fields(const KeyScan::Found& key) {
+  return key.type == kTypeHash || key.type == kTypeSortedSet;
+}
+
 bool may_see(Call& call, std::string_view name) {
   return !call.session().info().is_console || call.session().user().may_read_key(name);
 }
@@ -235,7 +239,9 @@ Async<bool> add_conflicting_keys(Call& call, std::span<const KeyScan::Found> key
   while (!keys.empty()) {
     std::vector<Operation> reads;
     for (const KeyScan::Found& key : keys.first(std::min(keys.size(), kLookupsInFlightMax))) {
-      reads.push_back(step_operation(call, call.session().key(key.name), check_siblings_step));
+      const uint8_t database = number_of_database(call, key.database);
+      reads.push_back(step_operation(
+          call, call.hub().gateway().layout().client_key(database, key.name), check_siblings_step));
       reads.back().quorum.r = key.read_quorum;
     }
     const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
@@ -272,7 +278,8 @@ Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_vie
     }
     std::vector<KeyScan::Found> with_fields;
     for (const KeyScan::Found& key : scan.keys()) {
-      if ((type_name && type != key.type) || !may_see(call, key.name)) {
+      if ((type_name && type != key.type) || !may_see(call, key.name) ||
+          (options.wants_siblings && !call.session().user().may_read_key(key.name))) {
         continue;
       }
       const resp::GlobMatch match = glob.match(options.pattern, key.name);
@@ -288,7 +295,7 @@ Async<> list_keys(Call& call, ScanOptions options, std::optional<std::string_vie
         }
       } else if (!options.wants_siblings || key.has_siblings) {
         names.add(key.name);
-      } else if (key.type == kTypeHash || key.type == kTypeSortedSet) {
+      } else if (has_fields(key)) {
         with_fields.push_back(key);
       }
     }
@@ -557,10 +564,12 @@ class RdbStream {
     for (bool has_more = !call_.session().info().wants_only_functions; has_more;) {
       KeyScan scan(call_, options);  // Each page gets the whole timeout.
       bool is_ok = co_await scan.read_page();
-      for (std::span keys(scan.keys()); is_ok && !keys.empty();) {
-        const auto batch = keys.first(std::min(keys.size(), read_window(largest_bytes_)));
-        keys = keys.subspan(batch.size());
-        is_ok = co_await send_keys(batch);
+      if (is_ok) {
+        unread_.assign(scan.keys().begin(), scan.keys().end());
+        is_ok = co_await refuse_siblings();
+      }
+      while (is_ok && !unread_.empty()) {
+        is_ok = co_await send_keys();
       }
       if (!is_ok || !may_continue()) {
         co_return false;
@@ -590,13 +599,38 @@ class RdbStream {
     return false;
   }
 
-  Async<bool> send_keys(std::span<const KeyScan::Found> keys) {
+  Async<bool> refuse_siblings() {
+    std::vector<KeyScan::Found> with_fields = unread_;
+    std::erase_if(with_fields, [](const KeyScan::Found& key) { return !has_fields(key); });
+    types::ItemWriter names;
+    const bool is_checked = co_await add_conflicting_keys(call_, with_fields, &names);
+    if (!is_checked || !may_continue()) {
+      co_return false;
+    }
+    if (names.size() == types::ItemWriter().size() &&
+        std::ranges::none_of(unread_, &KeyScan::Found::has_siblings)) {
+      co_return true;
+    }
+    call_.error(
+        "ERR a key has siblings, which an RDB file cannot hold; `kindred-ctl export` lists such "
+        "keys, or keeps one value with --drop-siblings");
+    co_return false;
+  }
+
+  /// Sends some of the unread keys.
+  Async<bool> send_keys() {
+    const auto batch =
+        std::span(unread_).last(std::min(unread_.size(), read_window(largest_bytes_)));
+    const std::vector<KeyScan::Found> keys(batch.begin(), batch.end());
+    unread_.resize(unread_.size() - keys.size());
     Outcome failed;
     size_t bytes = 0;
     largest_bytes_ -= largest_bytes_ / 4;
     const std::function<void(uint32_t, Outcome&)> receive = [&](uint32_t part, Outcome& outcome) {
       if (outcome.code != OutcomeCode::kOk) {
         failed = std::move(outcome);
+      } else if (bytes > kBatchBytesMax) {
+        unread_.push_back(keys[part]);
       } else if (const Sibling* const found = found_sibling(outcome, call_.now_ms())) {
         outcome.value.own();
         bytes += outcome.value.size();
@@ -608,7 +642,11 @@ class RdbStream {
     AsyncTask& task = AsyncTask::of(call_);
     for (uint32_t i = 0; i < keys.size(); ++i) {
       const uint8_t database = number_of_database(call_, keys[i].database);
-      task.send(contents_operation(call_, layout().client_key(database, keys[i].name)), i, receive);
+      const auto key = layout().client_key(database, keys[i].name);
+      Operation read = contents_operation(call_, key);
+      read.quorum.r =
+          keys[i].read_quorum;  // A smaller quorum could miss a key that the scan found.
+      task.send(read, i, receive);
     }
     co_await task.until_pending(0);
     const std::function<void()> encode = [unsent = unsent_] { unsent->encode(); };
@@ -624,10 +662,13 @@ class RdbStream {
     co_return true;
   }
 
+  static constexpr size_t kBatchBytesMax = size_t{16} << 20;
+
   Call& call_;
+  std::vector<KeyScan::Found> unread_;
   const uint64_t layout_digest_;
   const std::shared_ptr<UnsentRdb> unsent_ = std::make_shared<UnsentRdb>();
-  size_t largest_bytes_ = size_t{16} << 20;  // Estimates the largest of the next values.
+  size_t largest_bytes_ = kBatchBytesMax;  // Estimates the largest of the next values.
 };
 
 Async<> sync_rdb(Call& call) {

@@ -75,6 +75,7 @@ void DiskSpace::set_deleting_only(bool is_on) {
   if (std::exchange(is_deleting_only_, is_on) == is_on) {
     return;
   }
+  compact_at_us_ = is_on ? 0 : compact_at_us_;  // The last writes may have left garbage.
   is_on ? context_.log.warning("This node now stores only deletions, and leaves writes to others")
         : context_.log.notice("This node stores writes again");
   context_.workers.post_to_all(

@@ -140,7 +140,11 @@ Result<> StorageLifecycle::open(
   situation.engine_persistent = engine_capabilities_.persistent;
   least_durability_ = boot_durability_ =
       worker::effective_durability(config_->durability, engine_capabilities_);
-  give_up_unused_cluster();
+  // Missing files do not show that the node was never used.
+  if (situation.engine_had_data || !engine_capabilities_.persistent ||
+      engine_capabilities_.thread_bound) {
+    give_up_unused_cluster();
+  }
   KINDRED_TRY(erase_former_cluster_data());
   const Result<> recorded = record_startup(situation);
   return recorded ? recorded : start_read_only(recorded.error());
@@ -269,17 +273,18 @@ Result<> StorageLifecycle::write_loaded_record() const {
   return directory_->write(kNodeRecordFile, bytes);
 }
 
-// Whatever cannot be read counts as data, and so do the files of another engine.
+// Whatever cannot be read counts as data, and so do salvaged files and those of another engine.
 bool StorageLifecycle::holds_no_data() const {
-  const auto is_of_other_engine = [this](const storage::Path& path) {
+  const auto is_other_data = [this](const storage::Path& path) {
     const std::string name = path.filename();
-    return name.starts_with("data-") && !name.starts_with("data-" + engine_name());
+    return name.starts_with("data-") && (!name.starts_with("data-" + engine_name()) ||
+                                         name.find(".damaged-") != std::string::npos);
   };
   const auto entries = storage::list_directory(config_->dir);
   const auto file = directory_->read(kLibrariesFile);
   catalog::CatalogUpdate libraries{catalog::CatalogKind::kLibraries};
   bool is_empty = salvaged_ranges_lost_ == 0 && entries &&
-                  std::ranges::none_of(*entries, is_of_other_engine) && file &&
+                  std::ranges::none_of(*entries, is_other_data) && file &&
                   (!*file || scripts::decode_catalog_file(**file, &libraries)) &&
                   libraries.entries.empty();
   const KeyPartitions partitions = loaded_record_.cluster_config->partitions();

@@ -138,7 +138,7 @@ void plan_locally(Session& session, QueuePlan* plan) {
   const auto is_local = [&](const auto& entry) {
     return stays_in_site(session, entry.second.database, *entry.second.spec, entry.second.args);
   };
-  if (!session.watches().empty() || plan->commands.empty() ||
+  if (!session.watches().empty() || session.info().ignores_expiry || plan->commands.empty() ||
       !std::ranges::all_of(plan->commands, is_local)) {
     return;
   }

@@ -154,9 +154,12 @@ Ending run_support_bundle(NodeClient& node, Output& out, std::string path) {
                               ? collect_from_members(node, *report)
                               : collect_from_node(node, folder_of_node(text_at(*report, "node")));
   bundle.files["report.json"] = json_text(*report);
-  bundle.add("events.txt",
-             node.call({"RING", "EVENTS", "COUNT", std::to_string(report::kRecentMessagesMax)}),
-             bundled_log);
+  const Answer events =
+      node.call({"RING", "EVENTS", "COUNT", std::to_string(report::kRecentMessagesMax)});
+  bundle.add("events.txt", events, bundled_log);
+  if (events && bundle.missing.empty() && !events->at("missing").empty()) {
+    bundle.missing.push_back("the events of " + events->at("missing").dump());
+  }
   for (const std::string& gap : bundle.missing) {
     bundle.files["missing.txt"] += gap + '\n';
     out.verdict("warning", "The bundle lacks " + gap + ".");

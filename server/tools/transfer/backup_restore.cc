@@ -219,8 +219,11 @@ class BackupRestore {
 
   Result<> write() {
     KINDRED_TRY(write_settings());
-    KINDRED_TRY(write_keys());
-    return finish();
+    const Result<> written = write_keys();
+    const bool has_all_keys = progress_.finish();
+    KINDRED_TRY(written);
+    KINDRED_TRY(write_users());  // A cache that has evicted keys is still of use.
+    return has_all_keys ? finish() : make_error("the target refused some keys, or evicted some");
   }
 
  private:
@@ -351,13 +354,10 @@ class BackupRestore {
         channel.sender.finish();
       }
     }
-    if (!progress_.finish()) {
-      status_.fail("the target refused some keys, or evicted some");
-    }
     return status_.result();
   }
 
-  Result<> finish() {
+  Result<> write_users() {
     RetryingClient target = connect();
     // The cluster that was backed up may have deleted a user on purpose since then.
     const bool adds_users = !options_.keys.is_partial() && !is_source_;
@@ -374,7 +374,11 @@ class BackupRestore {
             "check them with ACL GETUSER");
       }
     }
-    target.call({"DEL", kUnfinishedRestoreKey});
+    return status_.result();
+  }
+
+  Result<> finish() {
+    connect().call({"DEL", kUnfinishedRestoreKey});
     if (const auto& manifest = parts_.front().manifest; manifest && manifest->is_partial) {
       status_.notice(
           "warning: this backup is partial, so the writes that only its unreachable nodes held are "

@@ -328,6 +328,11 @@ class Comparison {
       if (actual[name] != code) {
         result_.differences.push_back({0, name, "the function library differs"});
       }
+      actual.erase(name);
+    }
+    if (import_ == nullptr && !actual.empty()) {
+      result_.differences.push_back(
+          {0, actual.begin()->first, "only the target has this function library"});
     }
   }
 

@@ -107,8 +107,22 @@ resp::Reply configure(RetryingClient& target, const Command& command) {
   return reply;
 }
 
+/// Makes the imports of all shards of the source load new snapshots when they next run.
+void forget_positions(RetryingClient& target) {
+  for (const auto& [source, key] : unfinished_imports(target)) {
+    std::optional<Checkpoint> saved = checkpoint_in(target.call({"GET", key}).text);
+    if (saved && !std::exchange(saved->position, {}).replication_id.empty()) {
+      CheckpointStore(target, key).commit(*saved);
+    }
+  }
+}
+
 void announce(RetryingClient& target, const std::string& source) {
-  if (announced_import(target) != source) {
+  const bool has_kept_expired_data = !announced_import(target).empty();
+  if (!has_kept_expired_data) {
+    forget_positions(target);
+  }
+  if (has_kept_expired_data || !source.empty()) {
     configure(target, {"CONFIG", "SET", membership::kUnfinishedImport, source});
   }
 }

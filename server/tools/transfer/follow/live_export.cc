@@ -179,8 +179,19 @@ class LiveExport {
     last_write_ = Clock::now();
   }
 
-  /// Looks for what no invalidation announces: new databases and functions.
+  /// Looks for what no invalidation announces: new databases, functions, and some writes at the
+  /// target.
   void check_untracked() {
+    const std::string statistics = target_.call({"INFO", "commandstats"}).text;
+    std::string calls;
+    for (const char* name :
+         {"swapdb", "xack", "xreadgroup", "xclaim", "xautoclaim", "xsetid", "xgroup|create",
+          "xgroup|setid", "xgroup|destroy", "xgroup|delconsumer"}) {
+      calls += info_field(statistics, std::string("cmdstat_") + name);
+    }
+    if (std::exchange(untracked_calls_, calls) != calls) {
+      mark_stale("another client has written to the target");
+    }
     std::set<uint64_t> used = databases_in(source_.call({"INFO", "keyspace"}));
     used.merge(databases_in(target_.call({"INFO", "keyspace"})));
     key_count_ = 0;
@@ -346,7 +357,6 @@ class LiveExport {
   /// Returns false if the source has changed meanwhile.
   bool finish() {
     const Clock::time_point began = Clock::now();
-    compare_changes(0);
     const auto result = options_.skips_comparison ? std::nullopt : conclude();
     check_untracked();
     if (!copy_changes() || last_write_ >= began) {
@@ -365,22 +375,26 @@ class LiveExport {
   std::optional<ComparisonResult> conclude() {
     progress_.phase = "comparing";
     check_untracked();
-    auto result = explain_differences(source_, target_, suspects_);
-    if (!result) {
-      return result;
-    }
-    result->keys = key_count_;
+    decltype(ComparisonResult::differences) siblings;
     for (const uint64_t database : options_.drops_siblings ? std::set<uint64_t>() : databases_) {
       const auto add = [&](const Keys& keys) {
         for (const std::string& key : keys) {
-          result->differences.push_back({database, key, "the target has only one of its siblings"});
+          siblings.push_back({database, key, "the target has only one of its siblings"});
         }
-        return copy_changes() && !is_stale_ &&
-               result->differences.size() < ComparisonResult::kDifferencesMax;
+        return copy_changes() && !is_stale_ && siblings.size() < ComparisonResult::kDifferencesMax;
       };
       source_.scan(database, add, "*", /*refuses_repeats=*/false, "SIBLINGS");
     }
-    return status_.ok() ? result : std::nullopt;
+    if (request_ == Request::kFinish) {
+      compare_changes(0);  // The target may also have changed during that scan.
+    }
+    auto result = explain_differences(source_, target_, suspects_);
+    if (!result || !status_.ok()) {
+      return std::nullopt;
+    }
+    result->keys = key_count_;
+    result->differences.insert(result->differences.end(), siblings.begin(), siblings.end());
+    return result;
   }
 
   void fail_as_different() {
@@ -399,6 +413,7 @@ class LiveExport {
   Request request_ = Request::kNone;
   std::string cluster_id_;
   std::string libraries_;  // The FUNCTION DUMP that the target has received.
+  std::string untracked_calls_;
   bool is_for_valkey_ = false;
   uint64_t database_count_ = 0;
   std::set<uint64_t> databases_;  // Those that either side has used.
