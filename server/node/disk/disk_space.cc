@@ -13,6 +13,7 @@ namespace kindred::node {
 namespace {
 
 constexpr uint64_t kUsageSampleMs = 1000;
+constexpr uint64_t kRecoveryDelayUs = 2'000'000;
 constexpr uint64_t kCompactionRetryUs = 10'000'000;
 constexpr uint64_t kGarbageBytesMin = uint64_t{16} << 20;
 
@@ -41,9 +42,12 @@ void DiskSpace::check_free_space() {
   const auto disk = std::filesystem::space(context_.config->dir, unknown);
   const uint64_t reserve = config::disk_reserve(*context_.config, disk.capacity, engine_bytes_);
   context_.shared.disk_reserve_bytes = reserve;
-  // The margin keeps the engine's temporary files from switching writes on and off.
-  const uint64_t needed = uses_reserve_ ? reserve + reserve / 4 : reserve;
-  if (const bool uses = disk.available < needed; std::exchange(uses_reserve_, uses) != uses) {
+  // The margin and the delay keep the engine's temporary files from switching writes on and off.
+  const uint64_t now_us = io::Loop::mono_us();
+  if (disk.available < (uses_reserve_ ? reserve + reserve / 4 : reserve)) {
+    full_until_us_ = now_us + kRecoveryDelayUs;
+  }
+  if (const bool uses = now_us < full_until_us_; std::exchange(uses_reserve_, uses) != uses) {
     uses ? context_.log.warning(fmt::format(
                "The disk is full: less than its reserve of {} MB is free; delete keys or old "
                "backups, enlarge the disk or add nodes",
@@ -152,6 +156,7 @@ void DiskSpace::finish_compaction(const plugins::Status& status,
   if (!status.ok() && uses_reserve_) {
     compact_at_us_ = now_us + kCompactionRetryUs;
   }
+  full_until_us_ = requests.empty() ? full_until_us_ : 0;
   check_free_space();
   for (const Done& done : requests) {
     done(status.ok() ? Result<>() : make_error("ERR the compaction failed: " + status.message));

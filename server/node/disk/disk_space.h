@@ -48,6 +48,7 @@ class DiskSpace {
   HealthHost& health_;
   std::atomic<uint64_t> engine_bytes_ = 0;
   bool uses_reserve_ = false;
+  uint64_t full_until_us_ = 0;
   bool is_deleting_only_ = false;
   /// A node that returns from deleting only must catch up, and may use the disk down to this.
   uint64_t free_bytes_min_ = 0;
