@@ -155,6 +155,7 @@ class FollowTest(unittest.TestCase):
         self.node.start(["--rename-command", "EVAL", ""])
         self.node.wait_ready()
         self.source.run("SET long 1 PXAT 4102444800123")
+        self.addCleanup(signal.signal, signal.SIGHUP, signal.signal(signal.SIGHUP, signal.SIG_DFL))  # Undoes nohup.
         tool = self.caught_up()
         self.source.run("SET short 1 PX 1000", "WAIT 1 60000")
         os.kill(tool.pid, signal.SIGHUP)

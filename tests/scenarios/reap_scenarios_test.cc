@@ -130,7 +130,8 @@ TEST(ReapScenarios, TombstonesAreReapedEarlyOnceTheyOutnumberTheLiveKeys) {
     for (uint32_t number = begin; number < end; ++number) {
       submit(world, 1, kind, world.key(number));
     }
-    pass(world, 6000);
+    world.pass_ms(6000);
+    world.now.cluster_ms += 6000;
     reap(world);
   };
   change(OpKind::kSet, 0, 100);

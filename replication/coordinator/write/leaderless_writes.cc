@@ -348,7 +348,7 @@ class BatchExecutor final : private ProcedureKeys,
       return Progress::kComputing;
     }
     if (status == Status::kSuspended) {
-      return Progress::kSuspended;
+      return isolate_procedure();
     }
     if (status == Status::kWaitsForKeys) {
       // The request is malformed, or uses a key other than the batch's.
@@ -363,6 +363,20 @@ class BatchExecutor final : private ProcedureKeys,
     procedure_.reset();
     background_ = Background::kIdle;  // The procedure may have ended without taking a result.
     return status == Status::kRetry ? Progress::kSuspended : Progress::kDone;
+  }
+
+  /// Gives a procedure that has yielded a batch of its own, because it may never end. Unless it is
+  /// the first request, it starts again in the next batch.
+  Progress isolate_procedure() {
+    operations_.resize(std::max<size_t>(next_, 1));
+    replies.resize(operations_.size());
+    if (next_ == 0) {
+      return Progress::kSuspended;
+    }
+    staged->roll_back();
+    procedure_.reset();
+    background_ = Background::kIdle;
+    return Progress::kDone;
   }
 
   core::ShardCore& core_;
@@ -508,17 +522,14 @@ void LeaderlessWrites::execute(CoordinatedOp& op, Now now) {
 
 /// Fails the requests that wait behind a batch whose script has run for too long.
 void LeaderlessWrites::refuse_waiters_if_busy(CoordinatedOp& op, Now now) {
-  const BatchExecutor& executor = *op.batch->executor;
-  const OutcomeCode error = executor.busy_error();
+  const OutcomeCode error = op.batch->executor->busy_error();
   if (error == OutcomeCode::kOk) {
     return;
   }
   KeyQueues& queues = parts_.requests.key_queues();
   std::vector<uint64_t> waiting;
   for (CoordinatedOp* next = queues.next(op); next != nullptr; next = queues.next(*next)) {
-    if (std::ranges::count(executor.replies, next->id, &LeaderlessBatch::Reply::request) == 0) {
-      waiting.push_back(next->id);
-    }
+    waiting.push_back(next->id);
   }
   for (const uint64_t id : waiting) {
     if (CoordinatedOp* refused = parts_.requests.find(id); refused != nullptr) {

@@ -161,6 +161,19 @@ TEST_F(MergeableWrites, SuspendedTransactionDoesNotHideAWriteOfItsNode) {
   EXPECT_EQ(read(2), "string");
 }
 
+TEST_F(MergeableWrites, SuspendedTransactionDoesNotHoldUpTheWritesBeforeIt) {
+  start();
+  procedure_ending_ = Procedure::Status::kSuspended;
+  submit(1, set_field("a", "v"));
+  const ClientToken before = submit(1, set_field("b", "v"));
+  submit(1, transaction({set_field("c", "v")}));
+  const ClientToken after = submit(1, set_field("d", "v"));
+  EXPECT_EQ(await(before).code, OutcomeCode::kOk);
+  procedure_ending_ = Procedure::Status::kCommit;
+  EXPECT_EQ(await(after).code, OutcomeCode::kOk);
+  EXPECT_EQ(fields(2).size(), 4U);
+}
+
 TEST_F(MergeableWrites, AdditionDoesNotRestoreADeletedHyperLogLog) {
   start();
   const auto add = [&](int from, int to) {
