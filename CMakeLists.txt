@@ -1,7 +1,7 @@
 # Kindred: a Dynamo-style key-value store whose nodes speak the Redis protocol.
 # docs/design/testing.md describes the targets and the presets.
 cmake_minimum_required(VERSION 3.25)
-project(kindred VERSION 0.11.0 LANGUAGES C CXX)
+project(kindred VERSION 1.0.0 LANGUAGES C CXX)
 
 option(KINDRED_TESTS "Build tests" ON)
 option(KINDRED_BENCH "Build microbenchmarks" ON)

@@ -1,5 +1,5 @@
 # The Kindred image, described in docs/containers.md. Build it from the root of the repository:
-#   docker build -f conf/Dockerfile -t kindred:0.11.0 .
+#   docker build -f conf/Dockerfile -t kindred:1.0.0 .
 ARG BASE=docker.io/library/debian:12-slim
 
 FROM ${BASE} AS build

@@ -9,7 +9,7 @@
 name: kindred
 
 x-node: &node
-  image: kindred:0.11.0
+  image: kindred:1.0.0
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 2m

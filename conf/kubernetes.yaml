@@ -10,7 +10,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -37,7 +37,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   # In a cluster of any size, two nodes may hold two of a partition's three replicas.
@@ -56,7 +56,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 data:
   kindred.conf: |
@@ -79,7 +79,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   clusterIP: None
@@ -105,7 +105,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -126,7 +126,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kindred
     app.kubernetes.io/instance: "kindred"
-    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 3
@@ -144,7 +144,7 @@ spec:
       labels:
         app.kubernetes.io/name: kindred
         app.kubernetes.io/instance: "kindred"
-        app.kubernetes.io/version: "0.11.0"
+        app.kubernetes.io/version: "1.0.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
         checksum/config: 3fd81179572509997020cb5a40bc1017baa0615af1e1aa76a094da28bb568b6f
@@ -178,7 +178,7 @@ spec:
               app.kubernetes.io/instance: "kindred"
       containers:
         - name: kindred
-          image: "registry.invalid/kindred:0.11.0"
+          image: "registry.invalid/kindred:1.0.0"
           imagePullPolicy: IfNotPresent
           args:
             - --node-name

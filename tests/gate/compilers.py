@@ -37,7 +37,7 @@ def main(build, *compilers):
     compilers = (compilers or os.environ.get("KINDRED_COMPILERS", "").split()
                  or list(filter(shutil.which, DEFAULT_COMPILERS)))
     if not compilers:
-        print("No other compiler was found. Install g++-13 or g++-14, or set KINDRED_COMPILERS.")
+        print("skipped 'needs g++-13 or g++-14, or KINDRED_COMPILERS'")
         print("0 passed, 0 failed, 1 skipped")
         return 0
     results = []

@@ -94,6 +94,8 @@ def ctest(log, preset, *selection, environment=None):
                                *selection], env=env)
     if not junit.exists():
         return Tally(failed=1)
+    for reason in tally.skip_reasons(reports):
+        log.write(f"skipped {reason!r}")
     total = tally.of_ctest(junit, reports)
     if code != 0 and total.failed == 0:
         total.failed = 1
@@ -175,6 +177,13 @@ def stage_deploy(log):
     if not build(log, "release", ["kindred-server"]):
         return Tally(failed=1)
     return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/deploy/run.py"]))
+
+
+def stage_upgrade(log):
+    """Upgrades a cluster from the baseline release, one node at a time and under load."""
+    if not build(log, "release", ["kindred-server"]):
+        return Tally(failed=1)
+    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/upgrade/run.py"]))
 
 
 def stage_model(log):
@@ -281,6 +290,7 @@ CI_STAGES = {
 SLOW_STAGES = {
     "compilers": stage_compilers,
     "deploy": stage_deploy,
+    "upgrade": stage_upgrade,
     "tidy": stage_tidy,
     "simulator-long": stage_simulator_long,
     "model": stage_model,
@@ -293,12 +303,12 @@ STAGES = {**CI_STAGES, **SLOW_STAGES}
 GROUPS = {"--all": CI_STAGES, "--slow": SLOW_STAGES}
 
 
-def run_stage(name):
+def run_stage(name, stage):
     print(f"== {name}", flush=True)
     started = time.monotonic()
     log = runner.Log(name)
     try:
-        result = STAGES[name](log)
+        result = stage(log)
     except Exception as error:  # A stage that breaks is a failed stage, not the end of the run.
         log.write(f"the stage itself failed: {error!r}")
         result = Tally(failed=1)
@@ -323,7 +333,7 @@ def main(arguments):
         return 2
     total = Tally()
     for name in arguments or CORE_STAGES:
-        total += run_stage(name)
+        total += run_stage(name, STAGES[name])
     print(total)
     return 0 if total.failed == 0 and total.passed > 0 else 1
 

@@ -55,6 +55,12 @@ def of_gtest(path):
     return tally
 
 
+def skip_reasons(gtest_dir):
+    """Why GoogleTest skipped tests. The first line of each message is its place in the source."""
+    return sorted({skipped.get("message").splitlines()[-1] for report in gtest_dir.glob("*.xml")
+                   for skipped in ElementTree.parse(report).iter("skipped")})
+
+
 def of_ctest(junit_path, gtest_dir):
     """The tally of a CTest run: its JUnit report, with GoogleTest's own counts where they exist.
 

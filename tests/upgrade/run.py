@@ -15,9 +15,6 @@ from e2e import run  # noqa: E402
 
 def build_baseline():
     """Builds the server of the commit in baseline.txt, unless that has been done, and returns its path."""
-    if not (HERE / "baseline.txt").exists():
-        sys.exit("These tests are suspended until 1.0. To run them, set KINDRED_BASELINE_SERVER to a kindred-server "
-                 "that has a protocol version in common with this one, or name its commit in baseline.txt.")
     name = (HERE / "baseline.txt").read_text().strip()
     found = subprocess.run(["git", "rev-parse", "--verify", name + "^{commit}"], cwd=ROOT, text=True,
                            capture_output=True, check=False)

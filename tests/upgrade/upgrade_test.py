@@ -3,7 +3,7 @@
 At each stage nodes of both versions run together. Nothing that was acknowledged may be lost, no answer be wrong,
 and no request fail that a restart alone would not fail.
 
-These tests are suspended until 1.0. run.py provides the baseline. tests/e2e/stored_data_test.py covers upgrades of a stopped cluster.
+run.py provides the baseline. tests/e2e/stored_data_test.py covers upgrades of a stopped cluster.
 """
 
 import math
