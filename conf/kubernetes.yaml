@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: a1f9918f8c01df79ce96269476177a6411110325fe7a923d8baafb6990d4626b
+# Checksum: 7754ad72d9be94343c77f47a3fb372543c062651a55a27db0e03a3b1d648f809
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -181,6 +181,11 @@ spec:
           image: "registry.invalid/kindred:1.0.0"
           imagePullPolicy: IfNotPresent
           args:
+            # A pod without the label has an empty POD_ZONE, which is not a valid zone.
+            - sh
+            - -c
+            - exec kindred-entrypoint ${POD_ZONE:+--zone "$POD_ZONE"} "$@"
+            - sh
             - --node-name
             - $(POD_NAME)
             - --bind
@@ -201,6 +206,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: KINDRED_REQUIREPASS_FILE
               value: /run/kindred/secrets/password
             - name: KINDRED_CLUSTER_SECRET

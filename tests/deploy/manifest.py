@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Regenerates conf/kubernetes.yaml from the Helm chart. This needs helm."""
+"""Regenerates conf/kubernetes.yaml from the Helm chart. This needs helm or micromamba."""
 
 import hashlib
 import pathlib
 import subprocess
+import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "conf/helm/kindred"
@@ -32,5 +33,9 @@ def is_current():
 
 
 if __name__ == "__main__":
+    sys.path.insert(0, str(ROOT / "tests"))
+    from deploy import tools
+
+    tools.install()
     rendered = render()
     PATH.write_text(header(rendered) + rendered)

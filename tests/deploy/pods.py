@@ -13,16 +13,18 @@ from harness.wait import wait_until
 NAMESPACE = "shop"
 PASSWORD = "the password of the tests"
 SECRET = {"password": PASSWORD + "\n", "cluster-secret": "the cluster secret of the tests\n"}
+ZONE_LABEL = "topology.kubernetes.io/zone"
 READY_TIMEOUT_S = 120
 
 
 class Pod(Container):
     """A pod with one container. `volumes` maps names to directories, and `secrets` maps names to {key: text}."""
 
-    def __init__(self, name, address, spec, volumes, secrets):
+    def __init__(self, name, address, spec, volumes, secrets, zone):
         self._grace_s = spec["terminationGracePeriodSeconds"]
         self._container, = spec["containers"]
-        fields = {"metadata.name": name, "metadata.namespace": NAMESPACE, "status.podIP": address}
+        fields = {"metadata.name": name, "metadata.namespace": NAMESPACE, "status.podIP": address,
+                  f"metadata.labels['{ZONE_LABEL}']": zone}
         environment = dict(self._variables(fields, secrets))
         arguments = [re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], word) for word in self._container["args"]]
         mounts = [(volumes[mount["name"]], mount["mountPath"], mount.get("readOnly"))
@@ -71,9 +73,13 @@ class Pod(Container):
 
 
 class StatefulSet:
-    """Starts the manifest's pods, and waits until they are ready. `pods` maps ordinals to pods."""
+    """Starts the manifest's pods, and waits until they are ready. `pods` maps ordinals to pods.
 
-    def __init__(self, manifest, **secrets):
+    `zones` maps the names of pods to their zone labels.
+    """
+
+    def __init__(self, manifest, zones=None, **secrets):
+        self.zones = zones or {}
         self.pods = {}
         self.secrets = {"kindred": dict(SECRET), **secrets}
         self.apply(manifest)
@@ -97,7 +103,8 @@ class StatefulSet:
         for source in spec["volumes"]:
             files = self._config if "configMap" in source else self.secrets[source["secret"]["secretName"]]
             volumes[source["name"]] = volume(f"{source['name']}-{name}", files)
-        pod = self.pods[ordinal] = Pod(name, self._network.attach(address), spec, volumes, self.secrets)
+        pod = self.pods[ordinal] = Pod(name, self._network.attach(address), spec, volumes, self.secrets,
+                                       self.zones.get(name, ""))
         pod.start()
         return pod
 

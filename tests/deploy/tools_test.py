@@ -1,10 +1,12 @@
 """Checks the deployment files with their own tools. A test is skipped if its tools are not on PATH."""
 
+import base64
+import contextlib
+import http.client
 import json
 import os
 import shutil
 import signal
-import subprocess
 import unittest
 
 import yaml
@@ -12,7 +14,8 @@ from deploy import manifest
 from deploy.containers import GATEWAY, SCRATCH, isolated, run, volume
 from deploy.load import Load, connect
 from deploy.manifest import CHART, ROOT
-from deploy.pods import StatefulSet
+from deploy.pods import ZONE_LABEL, StatefulSet
+from deploy.tools import needs, output
 from harness.packages import succeeds
 from harness.process import Process
 from harness.wait import wait_until
@@ -22,19 +25,20 @@ ALL_OPTIONS = ",".join("""
     persistence.storageClass=fast service.type=NodePort service.annotations.a=b podLabels.a=b podAnnotations.a=b
     networkPolicy.allowFrom[0].podSelector.matchLabels.a=b nodeSelector.a=b tolerations[0].operator=Exists
     priorityClassName=high serviceAccountName=own imagePullSecrets[0].name=pull updateStrategy=OnDelete
-    extraArgs={--zone,a} extraEnv[0].name=A extraVolumes[0].name=more extraVolumeMounts[0].name=more
+    zoneLabel= extraArgs={--zone,a} extraEnv[0].name=A extraVolumes[0].name=more extraVolumeMounts[0].name=more
     extraVolumeMounts[0].mountPath=/more sidecars[0].name=copy sidecars[0].image=rclone""".split())
+MONITOR = "serviceMonitor.enabled=true,serviceMonitor.existingSecret=metrics,serviceMonitor.labels.release=prometheus"
 
 
-def needs(*programs):
-    missing = [program for program in programs if not shutil.which(program)]
-    return unittest.skipIf(missing, f"install {', '.join(missing)}, as docs/containers.md describes")
+def members(pod):
+    rows = (dict(zip(row[::2], row[1::2])) for row in connect(pod).execute_command("RING", "MEMBERS"))
+    return {row["node"]: row for row in rows}
 
 
-def output(*command, fails=False):
-    done = subprocess.run(command, text=True, capture_output=True)
-    assert (done.returncode != 0) == fails, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
-    return done.stderr if fails else done.stdout
+def fetch(pod, port, path, login):
+    with contextlib.closing(http.client.HTTPConnection(pod.address, port, 30)) as connection:
+        connection.request("GET", path, headers={"Authorization": b"Basic " + base64.b64encode(login.encode())})
+        return connection.getresponse().read().decode()
 
 
 class FilesTest(unittest.TestCase):
@@ -45,12 +49,14 @@ class FilesTest(unittest.TestCase):
     @needs("helm")
     def test_the_chart_is_valid_and_yields_the_manifest(self):
         output("helm", "lint", "--strict", CHART)
+        output("helm", "lint", "--strict", CHART, "--set", ALL_OPTIONS, "--set", MONITOR)
         self.assertEqual(list(yaml.safe_load_all(manifest.render())), list(yaml.safe_load_all(manifest.PATH.read_text())))
 
     @needs("helm")
     def test_mistaken_values_are_refused(self):
         for setting in ("replicas=5", "replicaCount=0", "persistence.size=20GB", "antiAffinity=hard"):
             self.assertIn("schema", output("helm", "template", CHART, "--set", setting, fails=True))
+        self.assertIn("needs a login", output("helm", "template", CHART, "--set=serviceMonitor.enabled=true", fails=True))
 
 
 @needs("helm")
@@ -109,18 +115,38 @@ class PodsTest(unittest.TestCase):
         cluster.pods[0].pre_stop()
 
     @isolated
+    def test_the_service_monitor_leads_to_the_metrics_of_every_pod(self):
+        text = manifest.render(MONITOR)
+        objects = list(yaml.safe_load_all(text))
+        monitor, = (item for item in objects if item["kind"] == "ServiceMonitor")
+        self.assertEqual(monitor["metadata"]["labels"]["release"], "prometheus")
+        endpoint, = monitor["spec"]["endpoints"]
+        port, = (port["port"] for item in objects if item["kind"] == "Service"
+                 if monitor["spec"]["selector"]["matchLabels"].items() <= item["metadata"]["labels"].items()
+                 for port in item["spec"]["ports"] if port["name"] == endpoint["port"])
+        cluster = StatefulSet(text, metrics={"username": "metrics", "password": "a-long-password"})
+        sources = (endpoint["basicAuth"][field] for field in ("username", "password"))
+        login = ":".join(cluster.secrets[source["name"]][source["key"]] for source in sources)
+        self.assertNotIn("kindred_ready", fetch(cluster.pods[0], port, endpoint["path"], login))
+        self.assertEqual(cluster.pods[0].execute(*"kindred-cli ACL SETUSER metrics on >a-long-password +info".split()).stdout,
+                         "OK\n")
+        for pod in cluster.pods.values():
+            wait_until(lambda: "kindred_ready 1" in fetch(pod, port, endpoint["path"], login), 30, f"{pod.name} has metrics")
+
+    @isolated
     def test_a_single_pod_takes_a_backup_and_stops(self):
         pod = StatefulSet(manifest.render("replicaCount=1", "backup.intervalSeconds=0")).pods[0]
         connect(pod).execute_command("RING", "BACKUP", "monday")
         verified = pod.execute("kindred-entrypoint", "--verify-backup", "/var/backups/kindred/monday")
         self.assertEqual(verified.returncode, 0, verified.stdout)
+        self.assertEqual(members(pod)[pod.name]["zone"], "default")
         self.assertNotIn("lost+found", pod.log())
         pod.pre_stop()
         pod.terminate()
 
 
 def start_control_plane():
-    """Starts Kubernetes without any machines, so pods are created but do not run."""
+    """Starts Kubernetes without kubelets, so pods are created and scheduled but do not run."""
     key, tokens, config = SCRATCH / "key", SCRATCH / "tokens", SCRATCH / "kubeconfig"
     run(f"openssl genrsa -out {key}")
     tokens.write_text("token,admin,1\n")
@@ -135,17 +161,28 @@ def start_control_plane():
     start("etcd")
     start("kube-apiserver", f"""--etcd-servers=http://127.0.0.1:2379 --advertise-address={GATEWAY} --cert-dir=.
         --token-auth-file={tokens} --service-account-issuer=https://test --service-account-key-file={key}
-        --service-account-signing-key-file={key}""")
+        --service-account-signing-key-file={key} --feature-gates=PodTopologyLabelsAdmission=true
+        --disable-admission-plugins=TaintNodesByCondition""")
     wait_until(lambda: succeeds("kubectl", "get", "namespace", "default"), 180, "the API server answers")
     start("kube-controller-manager", f"""--kubeconfig={config} --leader-elect=false --secure-port=0
-        --controllers=statefulset,serviceaccount""")
+        --controllers=statefulset,serviceaccount,persistentvolume-binder""")
+    start("kube-scheduler", f"--kubeconfig={config} --leader-elect=false --secure-port=0")
+
+
+def add_machine(name, zone):
+    """Registers a machine, and a volume that any pod may claim."""
+    metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, ZONE_LABEL: zone}}
+    machine = {"kind": "Node", "metadata": metadata, "status": {"capacity": {"cpu": "4", "memory": "8Gi", "pods": "10"}}}
+    disk = {"kind": "PersistentVolume", "metadata": {"name": name},
+            "spec": {"capacity": {"storage": "20Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}}
+    output("kubectl", "create", "--filename=-", input=yaml.dump_all({"apiVersion": "v1", **item} for item in (machine, disk)))
 
 
 def get(*names):
     return json.loads(output("kubectl", "get", "--output=json", *names))
 
 
-@needs("helm", "etcd", "kubectl", "kube-apiserver", "kube-controller-manager")
+@needs("helm", "etcd", "kubectl", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 class KubernetesTest(unittest.TestCase):
     def scale(self, count):
         """Returns the parts of the release that scaling must not change."""
@@ -156,6 +193,29 @@ class KubernetesTest(unittest.TestCase):
     def set_ready(self, pod, ready):
         status = {"status": {"conditions": [{"type": "Ready", "status": str(ready)}]}}
         output("kubectl", "patch", "pod", pod, "--subresource=status", "--patch", json.dumps(status))
+
+    @isolated
+    def test_nodes_take_the_zones_of_their_machines_and_survive_the_loss_of_one(self):
+        start_control_plane()
+        machines = {"a1": "west-a", "a2": "west-a", "b1": "west-b", "c1": "west-c"}
+        for name, zone in machines.items():
+            add_machine(name, zone)
+        output("helm", "install", "kindred", CHART, "--set=replicaCount=4,backup.enabled=false")
+        wait_until(lambda: {pod["spec"].get("nodeName") for pod in get("pods")["items"]} == set(machines), 120,
+                   "every machine has a pod")
+        pods = {pod["metadata"]["name"]: pod for pod in get("pods")["items"]}
+        cluster = StatefulSet(output("helm", "get", "manifest", "kindred"),
+                              zones={name: pod["metadata"]["labels"][ZONE_LABEL] for name, pod in pods.items()})
+        zones = {name: member["zone"] for name, member in members(cluster.pods[0]).items()}
+        self.assertEqual(zones, {name: machines[pod["spec"]["nodeName"]] for name, pod in pods.items()})
+
+        survivors = [pod for pod in cluster.pods.values() if zones[pod.name] != "west-a"]
+        load = Load(survivors)
+        load.visit_all_counters()
+        for pod in set(cluster.pods.values()) - set(survivors):
+            pod.send_signal(signal.SIGKILL)
+        load.visit_all_counters()
+        load.verify(survivors[0])
 
     @isolated
     def test_the_release_installs_and_scales_in_a_restricted_namespace(self):

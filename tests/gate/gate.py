@@ -173,7 +173,7 @@ def stage_compilers(log):
 
 
 def stage_deploy(log):
-    """Checks the Helm chart and the Compose file with their own tools; skipped without them."""
+    """Checks the workflows, the Helm chart and the Compose file with tools that micromamba installs."""
     if not build(log, "release", ["kindred-server"]):
         return Tally(failed=1)
     return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/deploy/run.py"]))

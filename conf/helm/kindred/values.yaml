@@ -67,6 +67,15 @@ networkPolicy:
   # The NetworkPolicy peers that may reach the client and admin ports. An empty list admits everyone.
   allowFrom: []
 
+serviceMonitor:
+  # This option needs the Prometheus Operator.
+  enabled: false
+  # A Secret with the keys `username` and `password`, for a user who may run INFO.
+  existingSecret: ""
+  intervalSeconds: 15
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+
 # With OnDelete, a change reaches a pod only when you delete the pod.
 updateStrategy: RollingUpdate
 # How long a node may take to open its data before Kubernetes restarts it.
@@ -89,6 +98,9 @@ antiAffinity: required
 affinity: {}
 # By default the scheduler prefers to spread the pods over zones.
 topologySpreadConstraints: []
+# The pod label that names a node's zone. Kubernetes 1.35 and later copy this one from the pod's machine. If the value
+# is empty or a pod lacks the label, the chart sets no zone.
+zoneLabel: topology.kubernetes.io/zone
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -78,6 +78,13 @@ spec:
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
+            {{- if .Values.zoneLabel }}
+            # A pod without the label has an empty POD_ZONE, which is not a valid zone.
+            - sh
+            - -c
+            - exec kindred-entrypoint ${POD_ZONE:+--zone "$POD_ZONE"} "$@"
+            - sh
+            {{- end }}
             - --node-name
             - $(POD_NAME)
             - --bind
@@ -101,6 +108,12 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            {{- with .Values.zoneLabel }}
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ . }}']
+            {{- end }}
             - name: KINDRED_REQUIREPASS_FILE
               value: /run/kindred/secrets/password
             - name: KINDRED_CLUSTER_SECRET
