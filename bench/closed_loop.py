@@ -51,10 +51,15 @@ class Result:
     succeeded: int = 0
     seconds: float = 0
     errors: collections.Counter = dataclasses.field(default_factory=collections.Counter)
+    latencies_s: list = dataclasses.field(default_factory=list)  # Only repeat() records them.
 
     @property
     def rate(self):
         return self.succeeded / self.seconds
+
+    @property
+    def p999_ms(self):
+        return 1000 * sorted(self.latencies_s)[len(self.latencies_s) * 999 // 1000]
 
 
 def open_links(stack, ports, clients):
@@ -74,7 +79,8 @@ def repeat(ports, requests, reply_lines, clients, seconds):
         poller = stack.enter_context(select.epoll())
         links = {link.fileno(): link for link in open_links(stack, ports, clients)}
         received = dict.fromkeys(links, b"\n")
-        answered, started = 0, time.monotonic()
+        latencies, started = [], time.monotonic()
+        sent = dict.fromkeys(links, started)
         for link in links.values():
             poller.register(link, select.EPOLLIN)
             link.sendall(next(requests))
@@ -89,13 +95,15 @@ def repeat(ports, requests, reply_lines, clients, seconds):
                 if b"\n-" in data:
                     raise RuntimeError("error reply: " + data.partition(b"\n-")[2][:300].decode(errors="replace"))
                 if data.count(b"\n") > reply_lines:
-                    answered += 1
+                    now = time.monotonic()
+                    latencies.append(now - sent[number])
+                    sent[number] = now
                     received[number] = b"\n"
                     if goes_on:
                         links[number].sendall(next(requests))
                     else:
                         poller.unregister(links.pop(number))
-        return Result(answered, time.monotonic() - started)
+        return Result(len(latencies), time.monotonic() - started, latencies_s=latencies)
 
 
 def drive(ports, commands, clients, seconds=float("inf")):

@@ -1,21 +1,26 @@
 """Compares three default nodes with a Redis that is as durable: a primary and two replicas with `appendfsync always`,
 and `WAIT 1 0` after each write or pipeline. The load is 48 clients with 100-byte values. The systems take turns, each
 time in empty directories, and each ratio is the median over those pairs. The part `sizes` reports the CPU time of
-INCR on three, five and nine nodes. An error reply ends the run.
+INCR on three, five and nine nodes, `hot-keys` compares one key with many, and `key-order` shows what hashing the keys
+gains and costs. An error reply ends the run.
 """
 
 import argparse
 import base64
+import collections
 import dataclasses
 import itertools
 import os
 import random
 import shutil
 import statistics
+import timeit
 from collections.abc import Callable
 
 import servers
 from closed_loop import batches, drive, repeat, template
+from harness.clients import connect
+from harness.placement import Placement
 from measure import KEYS, cpu_seconds, written_bytes
 from report import paired
 
@@ -61,7 +66,7 @@ class Workload:
 SET = Workload("SET over 100,000 keys", "SET key:%012d %100b", lambda: (below(KEYS), value()), strings)
 WORKLOADS = {
     "set": SET,
-    "set-pipelined": dataclasses.replace(SET, title="The same, P=16", pipeline=16),
+    "set-pipelined": dataclasses.replace(SET, title="The same in pipelines of 16", pipeline=16),
     "set-new": Workload("SET of new keys, P=16", SET.commands, lambda: (below(10**12), value()), pipeline=16),
     "get": Workload("GET", "GET key:%012d", lambda: below(KEYS), strings, reply_lines=2, writes=False),
     "incr": Workload("INCR over 100,000 keys", "INCR key:%012d", lambda: below(KEYS), lambda: strings(lambda: 0)),
@@ -76,7 +81,7 @@ WORKLOADS = {
 
 
 def measure(running, workload, options):
-    """Starts the servers. Returns their rate, and their CPU microseconds and disk bytes for each operation."""
+    """Starts the servers. Returns their rate and p99.9 latency, and their CPU microseconds and disk bytes for each operation."""
     operation = template(workload.commands)
     waits = workload.writes and isinstance(running, servers.RedisServers)
     wait = template("WAIT 1 0") if waits else b""
@@ -96,10 +101,13 @@ def measure(running, workload, options):
         result = repeat(ports, requests, lines, CLIENTS, options.seconds)
         operations = result.succeeded * workload.pipeline
         return {"rate": operations / result.seconds, "cpu": (cpu_seconds(running) - cpu) * 1e6 / operations,
+                "p999_ms": result.p999_ms,
                 "disk": (written_bytes(running) - written) / operations if workload.writes else 0}
 
 
 def peer_servers(program):
+    if os.path.basename(program) == "kvrocks":
+        return servers.KvrocksServers(2, syncs=True, program=program)
     if not os.path.basename(program).startswith("kindred"):
         return servers.RedisServers(2, syncs=True, program=program)
     cluster = servers.Cluster(3)
@@ -139,12 +147,41 @@ def compare_sizes(options):
         print(f"INCR on {size} nodes: {found['cpu']:.0f} us of CPU each, {found['rate']:,.0f} a second", flush=True)
 
 
+def compare_hot_keys(options):
+    for name, arguments in (("get", lambda: 0), ("set", lambda: (0, value())), ("incr", lambda: 0)):
+        hot = dataclasses.replace(WORKLOADS[name], arguments=arguments)
+        pairs = [[measure(servers.Cluster(3), workload, options) for workload in (WORKLOADS[name], hot)]
+                 for _ in range(options.repetitions)]
+        for keys, runs in zip((f"{KEYS:,} keys", "one key"), zip(*pairs)):
+            print(f"{name.upper()} of {keys}: {median(runs, 'rate'):,.0f} a second, p99.9 {median(runs, 'p999_ms'):.0f} ms", flush=True)
+
+
+def show_key_order(options):
+    names = [f"key:{number:012}" for number in range(KEYS)]
+    wanted, prefix = names[:100], names[0][:-2]
+    with servers.Cluster(5) as cluster:
+        placement, client = Placement(cluster), connect(cluster.nodes[0])
+        counts = collections.Counter(node for name in names[-1000:] for node in placement.replicas(name))
+        print(f"Replicas of 1,000 consecutive keys on five nodes: {sorted(counts.values())}", flush=True)
+        for command in itertools.chain(strings(), batches(["ZADD", "index"], KEYS, lambda number: [0, names[number]])):
+            client.execute_command(*command)
+        for title, find in (("SCAN", lambda: sorted(client.scan_iter(prefix + "*", 1000))),
+                            ("a sorted set", lambda: client.zrangebylex("index", "[" + wanted[0], "[" + wanted[-1]))):
+            if find() != wanted:
+                raise RuntimeError(f"{title} did not return the keys that start with {prefix}")
+            seconds = statistics.median(timeit.repeat(find, number=1, repeat=options.repetitions))
+            print(f"Finding {len(wanted)} adjacent names among {KEYS:,} with {title}: {1000 * seconds:.1f} ms", flush=True)
+
+
+PARTS = {"sizes": compare_sizes, "hot-keys": compare_hot_keys, "key-order": show_key_order}
+
+
 def main():
-    known = [*WORKLOADS, "sizes"]
+    known = [*WORKLOADS, *PARTS]
     parser = argparse.ArgumentParser(prog="./kindred bench peers", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"any of {', '.join(known)} (all)")
     parser.add_argument("--peer", default="redis-server", metavar="PROGRAM",
-                        help="a server that takes Redis's options, such as valkey-server, or another kindred-server")
+                        help="a server that takes Redis's options, such as valkey-server, or kvrocks, or another kindred-server")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of runs for each row (3)")
     parser.add_argument("--seconds", type=float, default=1.5, help="duration of each measurement (1.5)")
     parser.add_argument("--one-coordinator", action="store_true", help="connect to the first node instead of all nodes")
@@ -155,10 +192,11 @@ def main():
     if not (peer := shutil.which(options.peer)):
         parser.error(f"{options.peer} is not an executable program")
     options.peer = os.path.abspath(peer)
-    if workloads := [WORKLOADS[name] for name in names if name != "sizes"]:
+    if workloads := [WORKLOADS[name] for name in names if name in WORKLOADS]:
         compare(workloads, options)
-    if "sizes" in names:
-        compare_sizes(options)
+    for name in names:
+        if name in PARTS:
+            PARTS[name](options)
 
 
 if __name__ == "__main__":

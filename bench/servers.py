@@ -15,26 +15,36 @@ from harness.process import Process, free_port  # noqa: E402
 from harness.wait import wait_until  # noqa: E402
 
 READY_TIMEOUT_S = 60
+LOCALHOST = "127.0.0.1"
 
 
 class RedisServers:
     """One redis-server, and replicas of it. Nothing is written to disk, unless it `syncs` its log at each write."""
 
-    def __init__(self, replicas, prefix=(), syncs=False, program="redis-server"):
-        self._program = program
-        self._log = ["yes", "--appendfsync", "always"] if syncs else ["no"]
+    def __init__(self, replicas, prefix=(), syncs=False, program="redis-server", hosts=None, options=()):
+        self._command = [*prefix, program, *self._storage_options(syncs), *options]
+        self._hosts = hosts or [LOCALHOST] * (1 + replicas)
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-bench-"))
         ports = [free_port() for _ in range(1 + replicas)]
         self.ports = ports[:1]
-        self.nodes = [self._process(number, port, prefix) for number, port in enumerate(ports)]
+        self.nodes = [self._process(number, port) for number, port in enumerate(ports)]
 
-    def _process(self, number, port, prefix):
-        folder = self._folder / f"redis-{number}"
-        command = [*prefix, self._program, "--port", port, "--bind", "127.0.0.1", "--save", "",
-                   "--appendonly", *self._log, "--repl-diskless-sync", "no", "--dir", folder]
+    def _storage_options(self, syncs):
+        return ["--save", "", "--repl-diskless-sync", "no", "--appendonly", *(["yes", "--appendfsync", "always"] if syncs else ["no"])]
+
+    def _replica_options(self):
+        return ["--replicaof", self._hosts[0], self.ports[0]]
+
+    def _process(self, number, port):
+        folder, host = self._folder / f"redis-{number}", self._hosts[number]
+        command = [*self._command, "--port", port, "--dir", folder, "--bind", host]
+        if host != LOCALHOST:
+            command += [LOCALHOST, "--bind-source-addr", host, "--protected-mode", "no"]
         if number > 0:
-            command += ["--replicaof", "127.0.0.1", self.ports[0]]
-        return Process(f"redis-{number}", command, folder)
+            command += self._replica_options()
+        node = Process(f"redis-{number}", command, folder)
+        node.host, node.port = host, port
+        return node
 
     def __enter__(self):
         self.start()
@@ -60,6 +70,19 @@ class RedisServers:
         for node in self.nodes:
             node.kill()
         shutil.rmtree(self._folder, ignore_errors=True)
+
+
+class KvrocksServers(RedisServers):
+    """The same arrangement of Kvrocks, which always writes to disk."""
+
+    def _storage_options(self, syncs):
+        return ["--log-dir", "stdout", "--rocksdb.write_options.sync", "yes" if syncs else "no", "--replication-group-sync", "yes"]
+
+    def _replica_options(self):
+        return ["--slaveof", f"{self._hosts[0]} {self.ports[0]}"]
+
+    def _replicas_online(self):
+        return all("master_link_status:up" in redis_cli(node.port, "INFO", "replication") for node in self.nodes[1:])
 
 
 @dataclasses.dataclass(frozen=True)
