@@ -37,7 +37,7 @@ class ClientLibrariesTest(unittest.TestCase):
 
     def assert_serves(self, command, mode, protocol):
         """Runs a client program against the first node, and kills that node midway."""
-        environment = {**os.environ, "NODE_PACKAGES": str(NODE_PACKAGES)}
+        environment = {**os.environ, "NODE_PACKAGES": str(NODE_PACKAGES), "PYTHONPATH": str(ROOT / "examples/redis-py")}
         words = [*command, mode, str(protocol), *map(str, self.cluster.ports)]
         with subprocess.Popen(words, cwd=HERE, env=environment, text=True, stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:

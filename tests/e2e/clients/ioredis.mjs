@@ -2,6 +2,7 @@
 import { strict as assert } from 'node:assert';
 import { createRequire } from 'node:module';
 import { once } from 'node:events';
+import { Versions } from '../../../examples/ioredis/index.js';
 
 const require = createRequire(process.env.NODE_PACKAGES + '/');
 const { Cluster, Redis } = require('ioredis');
@@ -37,9 +38,9 @@ async function cluster(ports) {
 
 /** Reads all versions of the cart, merges them, adds the item and writes the result. */
 async function addToCart(client, item) {
-  const [context, versions] = await client.call('DGET', 'cart');
-  const items = new Set(versions.flatMap((version) => version.split(' ')).concat(item));
-  await client.call('DPUT', 'cart', context, [...items].sort().join(' '));
+  const union = (lists) => [...new Set(lists.flat())].sort();
+  const carts = new Versions(client, { merge: union, decode: (text) => text.split(' '), encode: (items) => items.join(' ') });
+  await carts.update('cart', (items) => union([items, [item]]));
 }
 // end of snippet
 

@@ -4,6 +4,7 @@ import sys
 import time
 
 import redis
+from kindred_versions import Versions
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
 
@@ -32,9 +33,9 @@ def cluster(ports):
 
 def add_to_cart(client, item):
     """Reads all versions of the cart, merges them, adds the item and writes the result."""
-    context, versions = client.execute_command("DGET", "cart")
-    items = {entry for version in versions for entry in version.split()} | {item}
-    client.execute_command("DPUT", "cart", context, " ".join(sorted(items)))
+    carts = Versions(client, lambda siblings: set().union(*siblings),
+                     decode=str.split, encode=lambda items: " ".join(sorted(items)))
+    carts.update("cart", lambda items: items | {item})
 # end of snippet
 
 
