@@ -10,7 +10,7 @@ RUN --mount=type=cache,target=/var/cache/ccache CCACHE_DIR=/var/cache/ccache ./k
 # To skip the compilation, run ./kindred package on the same release as BASE, and replace this stage with
 # --build-context package=build/package.
 FROM scratch AS package
-COPY --from=build /src/build/package/*.deb /
+COPY --from=build /src/build/package/kindred_*.deb /
 
 FROM ${BASE} AS runtime
 LABEL org.opencontainers.image.title="Kindred" \
@@ -20,7 +20,7 @@ RUN --mount=type=bind,from=package,target=/package \
     groupadd --gid 10001 kindred \
     && useradd --uid 10001 --gid 10001 --no-log-init --home-dir /var/lib/kindred --shell /usr/sbin/nologin kindred \
     && apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /package/*.deb redis-tools \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /package/kindred_*.deb redis-tools \
     && rm -rf /var/lib/apt/lists/* \
     && chmod 755 /etc/kindred \
     && install -d -o kindred -g kindred -m 750 /var/backups/kindred

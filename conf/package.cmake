@@ -1,5 +1,5 @@
-# Defines the Debian package built by `./kindred package`: the programs, the example configuration and the systemd
-# unit. The scripts in conf/debian create the system user and start the node.
+# Lists the files that conf/package.py packs for `./kindred package`. The scripts in conf/debian create the system user,
+# start the node, and drain it before an upgrade.
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # Packaging does not need the tests.
 
 # Strip the manual installation instructions from the top of the unit file.
@@ -8,7 +8,8 @@ string(FIND "${unit}" "[Unit]" unit_begin)
 string(SUBSTRING "${unit}" ${unit_begin} -1 unit)
 string(REPLACE "/usr/local/bin/" "/usr/bin/" unit "${unit}")
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/package/kindred.service CONTENT "${unit}" @ONLY)
-file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/package/conffiles CONTENT "/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/package/conffiles
+     CONTENT "/etc/default/kindred\n/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
 
 install(TARGETS kindred-server kindred-ctl RUNTIME DESTINATION usr/bin COMPONENT server)
 install(FILES conf/kindred.conf DESTINATION etc/kindred COMPONENT server)
@@ -18,27 +19,18 @@ install(FILES conf/grafana-dashboard.json conf/prometheus-admin.yml conf/prometh
         DESTINATION usr/share/kindred COMPONENT server)
 install(FILES README.md CHANGELOG.md DESTINATION usr/share/doc/kindred COMPONENT server)
 install(FILES LICENSE DESTINATION usr/share/doc/kindred RENAME copyright COMPONENT server)
-foreach(library libjs-bootstrap5 libjs-chart.js libjs-vue)  # The server contains copies of these libraries.
-  install(FILES /usr/share/doc/${library}/copyright DESTINATION usr/share/doc/kindred RENAME copyright.${library}
-          COMPONENT server)
-endforeach()
+install(FILES conf/debian/default DESTINATION etc/default RENAME kindred COMPONENT server)
+install(FILES ${PROJECT_BINARY_DIR}/package/conffiles DESTINATION DEBIAN COMPONENT server EXCLUDE_FROM_ALL)
+install(PROGRAMS conf/debian/preinst conf/debian/postinst conf/debian/prerm conf/debian/postrm
+        DESTINATION DEBIAN COMPONENT server EXCLUDE_FROM_ALL)
 
-set(CPACK_GENERATOR DEB)
-set(CPACK_PACKAGE_NAME kindred)
-set(CPACK_PACKAGE_CONTACT "The Kindred developers")
-set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Highly available key-value store that speaks the Redis protocol")
-set(CPACK_PACKAGING_INSTALL_PREFIX /)
-set(CPACK_COMPONENTS_ALL server)  # The plugin headers are a separate component.
-set(CPACK_COMPONENTS_GROUPING ALL_COMPONENTS_IN_ONE)
-set(CPACK_DEB_COMPONENT_INSTALL ON)
-set(CPACK_STRIP_FILES ON)
-set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
-set(CPACK_DEBIAN_PACKAGE_SECTION database)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, init-system-helpers (>= 1.54~)")
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "logrotate, redis-tools")
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
-    ${PROJECT_BINARY_DIR}/package/conffiles ${PROJECT_SOURCE_DIR}/conf/debian/postinst
-    ${PROJECT_SOURCE_DIR}/conf/debian/prerm ${PROJECT_SOURCE_DIR}/conf/debian/postrm)
-set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
-include(CPack)
+# The package kindred-dev consists of this component and plugin-sdk.
+if(TARGET engine_conformance)
+  foreach(kind engine resolver)
+    install(PROGRAMS $<TARGET_FILE:${kind}_conformance> DESTINATION bin RENAME kindred-${kind}-conformance
+            COMPONENT conformance)
+    install(DIRECTORY examples/${kind} DESTINATION share/kindred/examples COMPONENT conformance PATTERN README.md EXCLUDE)
+  endforeach()
+  install(TARGETS exported_memory exported_rocksdb LIBRARY DESTINATION lib/kindred COMPONENT conformance)
+  install(FILES LICENSE DESTINATION share/doc/kindred-dev RENAME copyright COMPONENT conformance)
+endif()

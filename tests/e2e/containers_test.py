@@ -52,6 +52,16 @@ class ChartTest(unittest.TestCase):
 
 class ImageTest(unittest.TestCase):
     @isolated
+    def test_without_settings_a_node_serves_only_its_own_container(self):
+        node = Container("bare", Network("kindred").attach(), [], {}, [(volume("data"), "/var/lib/kindred", False)])
+        node.start()
+        wait_until(lambda: node.execute(*HEALTHCHECK).returncode == 0, READY_TIMEOUT_S, "the node is healthy")
+        self.assertEqual(node.execute("kindred-cli", "SET", "key", "value").stdout, "OK\n")
+        with socket.create_connection((node.address, 6379), READY_TIMEOUT_S) as outside:
+            self.assertRegex(outside.recv(100), b"^-DENIED")
+        self.assertRaises(ConnectionRefusedError, socket.create_connection, (node.address, 16379))
+
+    @isolated
     def test_a_password_is_enough_for_a_single_node_but_not_for_a_cluster(self):
         network = Network("kindred")
 

@@ -1,6 +1,8 @@
 """Tests that the programs in the Debian package run and find their configuration."""
 
+import json
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
@@ -17,13 +19,14 @@ def output_of(*command):
 
 
 class PackageTest(unittest.TestCase):
-    def setUp(self):
+    @classmethod
+    def setUpClass(cls):
         made = output_of(ROOT / "kindred", "package")
-        self.package = next(line for line in made.splitlines() if line.endswith(".deb"))
+        cls.package = next(line for line in made.splitlines() if line.endswith(".deb"))
         folder = tempfile.TemporaryDirectory(prefix="kindred-package-")
-        self.addCleanup(folder.cleanup)
-        self.root = pathlib.Path(folder.name)
-        output_of("dpkg-deb", "--extract", self.package, self.root)
+        cls.addClassCleanup(folder.cleanup)
+        cls.root = pathlib.Path(folder.name)
+        output_of("dpkg-deb", "--extract", cls.package, cls.root)
 
     def test_the_packaged_node_runs_as_the_systemd_unit_specifies(self):
         unit = (self.root / "lib/systemd/system/kindred.service").read_text()
@@ -52,12 +55,33 @@ class PackageTest(unittest.TestCase):
 
     def test_declares_its_dependencies_and_configuration_files(self):
         needed = output_of("dpkg-deb", "--field", self.package, "Depends")
-        for library in ("librocksdb", "libuv1", "libhiredis"):
-            self.assertIn(library, needed)
+        # These packages exist under the same names on all supported systems.
+        self.assertEqual({item.split()[0].removesuffix("t64") for item in needed.split(",")},
+                         {"passwd", "init-system-helpers", "libc6", "libgcc-s1", "libstdc++6", "libssl3", "libbz2-1.0",
+                          "liblz4-1", "libzstd1", "zlib1g"})
+        loaded = output_of("ldd", self.root / "usr/bin/kindred-server")
+        for library in ("librocksdb", "libuv", "libhiredis", "libsnappy"):
+            self.assertRegex(loaded, rf"{library}\S+ => {re.escape(str(self.root))}/")
         self.assertEqual(output_of("dpkg-deb", "--info", self.package, "conffiles"),
-                         "/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
-        for script in ("postinst", "prerm", "postrm"):
+                         "/etc/default/kindred\n/etc/kindred/kindred.conf\n/etc/logrotate.d/kindred\n")
+        for script in ("preinst", "postinst", "prerm", "postrm"):
             output_of("sh", "-n", ROOT / "conf" / "debian" / script)
+
+    def test_the_bill_of_materials_matches_the_artifacts_and_their_licences(self):
+        package = pathlib.Path(self.package)
+        subprocess.run(["sha256sum", "--check", "--quiet", "SHA256SUMS"], cwd=package.parent, check=True)
+        sums = (package.parent / "SHA256SUMS").read_text()
+        bill = json.loads(next(package.parent.glob("*.cdx.json")).read_text())
+        components = {part["bom-ref"]: part for part in bill["components"]}
+        parts = {entry["ref"]: [components[name] for name in entry["dependsOn"]] for entry in bill["dependencies"]}
+        self.assertEqual(len(parts["kindred"]), 3)
+        for artifact in parts["kindred"]:
+            self.assertIn(f"{artifact['hashes'][0]['content']}  {artifact['name']}\n", sums)
+        for part in parts[package.name]:
+            self.assertTrue((self.root / "usr" / part["externalReferences"][0]["url"]).read_bytes())
+        listed = output_of("dpkg-query", "--listfiles", *(part["name"] for part in parts[package.name]))
+        for library in (self.root / "usr/lib/kindred").iterdir():
+            self.assertIn(f"/{library.name}\n", listed)
 
 
 if __name__ == "__main__":
