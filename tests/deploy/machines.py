@@ -125,7 +125,7 @@ class Machine(contextlib.ExitStack):
             assert nspawn.poll() is None, f"systemd-nspawn has exited:\n{log.read_text()}"
             self._init = subprocess.run(["pgrep", "--parent", str(nspawn.pid), "--exact", "systemd|sleep"], text=True,
                                         stdout=subprocess.PIPE).stdout.strip()
-            return self._init and (not boots or os.path.exists(f"/proc/{self._init}/root/run/systemd/private"))
+            return self._init and (not boots or pathlib.Path("/proc", self._init, "root/run/systemd/private").exists())
         wait_until(has_started, 60, f"{address} has started")
         if boots:
             self.run("systemctl start multi-user.target")
