@@ -10,6 +10,7 @@ import socket
 import time
 
 TIMEOUT_S = 600
+REPEAT_TIMEOUT_S = 30
 
 
 def encode(words):
@@ -85,8 +86,8 @@ def repeat(ports, requests, reply_lines, clients, seconds):
             poller.register(link, select.EPOLLIN)
             link.sendall(next(requests))
         while links:
-            if not (ready := poller.poll(TIMEOUT_S)):
-                raise TimeoutError(f"no reply for {TIMEOUT_S} s")
+            if not (ready := poller.poll(REPEAT_TIMEOUT_S)):
+                raise TimeoutError(f"no reply for {REPEAT_TIMEOUT_S} s")
             goes_on = time.monotonic() - started < seconds
             for number, _ in ready:
                 if not (data := links[number].recv(16384)):

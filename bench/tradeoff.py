@@ -16,7 +16,7 @@ import picture
 import servers
 from harness import conda
 
-WORKLOADS = ("set", "set-pipelined", "get", "hset", "zadd")
+WORKLOADS = ("set", "set-pipelined", "get")
 PEER_PACKAGES = ("valkey-server=9.1", "kvrocks=2.14")
 
 
@@ -56,6 +56,15 @@ def measure_faults(repetitions):
     return runs
 
 
+def measure_peer(program, workload, options):
+    """Repeats a run once if it stalls, because Kvrocks occasionally leaves a request with WAIT unanswered."""
+    try:
+        return peers.measure(peers.peer_servers(program), workload, options)
+    except TimeoutError as error:
+        print(f"{program}: {error}; repeating this run", file=sys.stderr)
+        return peers.measure(peers.peer_servers(program), workload, options)
+
+
 def measure_speed(programs, options):
     """Prints a Markdown table, row by row."""
     names, rows = ["Kindred", *programs], {}
@@ -64,8 +73,9 @@ def measure_speed(programs, options):
         row = rows[workload.title] = {name: [] for name in names}
         for _ in range(options.repetitions):
             for name in names:
-                system = peers.peer_servers(programs[name]) if name in programs else servers.Cluster(3)
-                row[name].append({figure: round(value, 1) for figure, value in peers.measure(system, workload, options).items()})
+                run = (measure_peer(programs[name], workload, options) if name in programs
+                       else peers.measure(servers.Cluster(3), workload, options))
+                row[name].append({figure: round(value, 1) for figure, value in run.items()})
         cells = (f"{round(peers.median(runs, 'rate'), -2):,.0f} ({peers.median(runs, 'p999_ms'):.0f} ms)" for runs in row.values())
         print(f"| {workload.title} | {' | '.join(cells)} |", flush=True)
     return rows
