@@ -56,14 +56,14 @@ std::string why_absent(const membership::ClusterConfig& cluster, const Reports& 
                        NodeId member, NodeId stopping) {
   const auto found = reports.find(member);
   if (found == reports.end()) {
-    return "is down or does not answer (start it, or use RING REPLACE if it is lost)";
+    return "is down or does not answer (start it, or use `kindred-ctl replace` if it is lost)";
   }
   switch (found->second.lifecycle) {
     case Lifecycle::kStarting:
       return "is starting (wait until it is ready)";
     case Lifecycle::kDrainRequested:
     case Lifecycle::kDrained:
-      return "is draining (restart it first, or run RING UNDRAIN there)";
+      return "is draining (restart it first, or run `kindred-ctl drain --undo` for it)";
     case Lifecycle::kStopping:
       return "is stopping (start it again first)";
     case Lifecycle::kRunning:
@@ -191,6 +191,57 @@ bool Availability::serves_any_key(NodeId node) const {
     }
   }
   return false;
+}
+
+bool Availability::has_all_writes(std::span<const NodeId> lagging) const {
+  const auto is_present = [this](NodeId node) { return reports_.contains(node); };
+  if (lagging.empty() &&
+      std::ranges::all_of(cluster_.members, is_present, &membership::Member::id)) {
+    return true;
+  }
+  for (PartitionIndex partition = 0; partition < cluster_.ring.partition_count(); ++partition) {
+    const auto owners = cluster_.ring.owners(partition);
+    const auto is_met = [&](const auto& quorum) {
+      return meets_write_quorums(partition, quorum, lagging);
+    };
+    if (2 * std::ranges::count_if(owners, is_present) <= std::ssize(owners) ||
+        !std::ranges::all_of(quorums_of(partition), is_met)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+/// Returns whether every possible write quorum includes a present member that has all its data. A
+/// sloppy quorum can consist of any nodes. The old replicas of a moving partition receive all its
+/// writes.
+bool Availability::meets_write_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                                       std::span<const NodeId> lagging) const {
+  struct Scope {
+    size_t replicas = 0;
+    size_t incomplete = 0;  // The replicas that are absent, or that may lack writes.
+    size_t absent = 0;      // The absent members that can accept writes.
+  };
+  const auto owners = cluster_.ring.owners(partition);
+  std::map<std::string_view, Scope> scopes;
+  for (const membership::Member& member : cluster_.members) {
+    Scope& scope =
+        scopes[quorum.scope == QuorumScope::kLocal ? member.datacenter : std::string_view()];
+    const bool is_owner = std::ranges::count(owners, member.id) != 0;
+    scope.replicas += is_owner ? 1 : 0;
+    if (is_owner && (std::ranges::count(lagging, member.id) != 0 ||
+                     count_usable(partition, {&member.id, 1}).readers == 0)) {
+      ++scope.incomplete;
+    }
+    if (!reports_.contains(member.id) && (is_owner || quorum.is_sloppy(/*is_versioned=*/true))) {
+      ++scope.absent;
+    }
+  }
+  return std::ranges::all_of(scopes, [&quorum](const auto& named) {
+    const Scope& scope = named.second;
+    return scope.replicas == 0 ||
+           std::max(scope.incomplete, scope.absent) < quorum_size(quorum.write, scope.replicas);
+  });
 }
 
 bool Availability::serves(PartitionIndex partition, const core::QuorumDefaults& quorum,

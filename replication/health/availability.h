@@ -33,6 +33,9 @@ class Availability {
   /// Returns true if a client of `node` can read or write some key that has the default settings or
   /// local quorums, possibly with the help of fallback nodes.
   bool serves_any_key(NodeId node) const;
+  /// Returns true if every acknowledged write is on a member that reads consult, so that a backup
+  /// or an export misses none. The `lagging` members count as if they had lost their data.
+  bool has_all_writes(std::span<const NodeId> lagging = {}) const;
 
  private:
   struct Usable {
@@ -42,6 +45,8 @@ class Availability {
 
   Usable count_usable(PartitionIndex partition, std::span<const NodeId> replicas) const;
   bool has_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
+  bool meets_write_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum,
+                           std::span<const NodeId> lagging) const;
   bool has_local_quorums(PartitionIndex partition, const core::QuorumDefaults& quorum,
                          std::string_view site) const;
   bool is_local(PartitionIndex partition, const core::QuorumDefaults& quorum) const;

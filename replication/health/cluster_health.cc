@@ -150,6 +150,7 @@ void ClusterHealth::recompute() {
   const Availability availability(*local_.cluster, local_.quorum, reports_);
   unavailable_ = availability.unavailable_partitions();
   serves_any_key_ = availability.serves_any_key(local_.self);
+  has_all_writes_ = availability.has_all_writes();
 
   const auto quorums_if_full_members = [this](bool refuse_writes) {
     Reports assumed = reports_;

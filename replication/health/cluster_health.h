@@ -83,6 +83,8 @@ class ClusterHealth {
   const Reports& reports() const { return reports_; }
   const std::vector<PartitionIndex>& unavailable_partitions() const { return unavailable_; }
   bool serves_any_key() const { return serves_any_key_; }
+  /// See Availability::has_all_writes().
+  bool has_all_writes() const { return has_all_writes_; }
   /// Returns true if some partition has its quorums only thanks to members that use their disk
   /// reserve. Commands that add data must then be refused.
   bool are_disks_full() const { return are_disks_full_; }
@@ -120,6 +122,7 @@ class ClusterHealth {
   std::vector<PartitionIndex> unavailable_;
   std::vector<NodeId> departing_;
   bool serves_any_key_ = false;
+  bool has_all_writes_ = false;
   bool are_disks_full_ = false;
   bool needs_full_members_ = false;
 };

@@ -47,6 +47,8 @@ struct Hello {
   Promise promised_to;
   Joining joining = Joining::kBound;
   ClusterId joining_cluster = 0;  // The only cluster that may admit the sender.
+  /// The settings with which the sender would form a cluster.
+  std::vector<CommittedSetting> settings = {};
   /// The newest version that the sender supports. It is not encoded, because the receiver knows it
   /// from the link's handshake.
   ProtocolVersion newest_protocol = kSupportedProtocols.newest;

@@ -54,7 +54,9 @@ class LargeRecordPorts {
   /// Pass this to progress_us() to get the latest progress on any key. No message has this id.
   static constexpr MessageId kAnyKey = ~MessageId{0};
   /// Returns true if the disk can hold a record of this size and still have space for small writes.
-  [[nodiscard]] virtual bool has_space_for(size_t /*bytes*/) { return true; }
+  /// The effect of a committed log entry may use that space too, because it cannot be refused, and
+  /// all later entries wait for it.
+  [[nodiscard]] virtual bool has_space_for(size_t /*bytes*/, bool /*is_committed*/) { return true; }
 
   /// Returns true if encoding the state would delay other requests. The caller should then use
   /// ShardPorts::store_state() and load the key to obtain the encoded record.

@@ -5,6 +5,7 @@
 
 #include "replication/base/fields.h"
 #include "replication/base/timing.h"
+#include "replication/health/availability.h"
 
 namespace kindred::snapshot {
 namespace {
@@ -109,41 +110,16 @@ size_t BackupCoordinator::count_missing(std::span<const NodeId> replicas) const 
   }));
 }
 
-/// Returns whether every write quorum includes a participant that has not lost data. A sloppy
-/// quorum can consist of any nodes. The old replicas of a moving partition receive all its writes.
-bool BackupCoordinator::covers_writes(PartitionIndex partition,
-                                      const core::QuorumDefaults& quorum) const {
-  const auto owners = cluster_->ring.owners(partition);
-  std::map<std::string, size_t> absent_by_scope;
-  for (const membership::Member& member : cluster_->members) {
-    if (!nodes_.contains(member.id) &&
-        (quorum.is_sloppy(/*is_versioned=*/true) || std::ranges::count(owners, member.id) != 0)) {
-      ++absent_by_scope[quorum.scope == QuorumScope::kLocal ? member.datacenter : ""];
-    }
-  }
-  return std::ranges::all_of(absent_by_scope, [&](const auto& scope) {
-    const std::vector<NodeId> replicas = quorum.scope == QuorumScope::kLocal
-                                             ? nodes_in(*cluster_, scope.first, owners)
-                                             : std::vector(owners.begin(), owners.end());
-    return replicas.empty() || std::max(count_missing(replicas), scope.second) <
-                                   quorum_size(quorum.write, replicas.size());
-  });
-}
-
 bool BackupCoordinator::covers_all_writes() const {
-  const auto takes_part = [this](NodeId node) { return nodes_.contains(node); };
-  for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
-    const auto owners = cluster_->ring.owners(partition);
-    const auto is_covered = [&](const Keyspace& keyspace) {
-      return covers_writes(partition, core::with_keyspace(quorum_, &keyspace));
-    };
-    if (2 * std::ranges::count_if(owners, takes_part) <= std::ssize(owners) ||
-        !covers_writes(partition, quorum_) ||
-        !std::ranges::all_of(cluster_->keyspaces, is_covered)) {
-      return false;
+  health::Reports participants;
+  std::vector<NodeId> bootstrapping;
+  for (const auto& [node, progress] : nodes_) {
+    participants[node] = {};
+    if (progress.is_bootstrapping) {
+      bootstrapping.push_back(node);
     }
   }
-  return true;
+  return health::Availability(*cluster_, quorum_, participants).has_all_writes(bootstrapping);
 }
 
 /// Returns whether every majority includes a participant that has not lost data. Without that, even
@@ -165,8 +141,9 @@ Result<> BackupCoordinator::check_coverage() const {
       down += (down.empty() ? "" : ", ") + member.name;
     }
   }
-  const std::string error = "acknowledged writes may exist only on nodes that are down (" + down +
-                            "); start those nodes, or remove them with RING REMOVE, and retry";
+  const std::string error =
+      "acknowledged writes may exist only on nodes that are down (" + down +
+      "); start those nodes, or remove them with `kindred-ctl remove`, and retry";
   for (PartitionIndex partition = 0; partition < cluster_->ring.partition_count(); ++partition) {
     if (!can_settle(partition)) {
       return make_error(error);

@@ -159,7 +159,6 @@ class BackupCoordinator {
   Result<> check_coverage() const;
   bool can_settle(PartitionIndex partition) const;
   bool covers_all_writes() const;
-  bool covers_writes(PartitionIndex partition, const core::QuorumDefaults& quorum) const;
   size_t count_missing(std::span<const NodeId> replicas) const;
   Result<> check_progress(NodeId node, const Progress& progress, uint64_t now_ms) const;
   void fail_at(NodeId node, const std::string& error);

@@ -72,6 +72,8 @@ void write_overview(MapWriter& map, const ClusterReport& report) {
   map.number("time_ms", observed.time_ms);
   map.number("partition_count", cluster.ring.partition_count());
   map.number("partitions_unavailable", report.unavailable_partitions().size());
+  map.number("writes_reachable", report.are_writes_reachable());
+  map.number("writes_delivered", report.are_writes_delivered());
   map.number("replicas", report.is_member() ? cluster.replicas : 0);
   const core::QuorumDefaults& quorum = observed.quorum;
   map.number("read_quorum", nominal_quorum(cluster, observed.self, quorum.scope, quorum.read));
@@ -389,6 +391,22 @@ void ClusterReport::check_quorums(const ClusterReport* previous) {
                      : sentence_of_error(health::check_stop(cluster(), observed_.quorum, answered_,
                                                             *nodes_[i].member));
   }
+}
+
+bool ClusterReport::are_writes_reachable() const {
+  return is_member() &&
+         health::Availability(cluster(), observed_.quorum, answered_).has_all_writes();
+}
+
+bool ClusterReport::are_writes_delivered() const {
+  std::vector<NodeId> lagging;
+  for (const NodeSummary& node : nodes_) {
+    if (node.hints_waiting != 0) {
+      lagging.push_back(node.member->id);
+    }
+  }
+  return is_member() &&
+         health::Availability(cluster(), observed_.quorum, answered_).has_all_writes(lagging);
 }
 
 void ClusterReport::add_to_totals(const NodeReport& report) {

@@ -100,6 +100,10 @@ class ClusterReport {
   /// Returns the data centres in the order of their names, or nothing if there is only one.
   const std::vector<SiteSummary>& sites() const { return sites_; }
   const std::vector<PartitionIndex>& unavailable_partitions() const { return unavailable_; }
+  /// Returns false if acknowledged writes may exist only on members that did not answer.
+  bool are_writes_reachable() const;
+  /// Also returns false while reads can miss writes that are waiting in hints.
+  bool are_writes_delivered() const;
   const Totals& totals() const { return totals_; }
   const TransferTotals& transfers() const { return transfers_; }
   const std::vector<WaitingNode>& waiting() const { return waiting_; }

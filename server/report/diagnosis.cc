@@ -655,7 +655,8 @@ Finding check_settings(const ClusterReport& report) {
     return std::nullopt;
   }
   Names directives;
-  std::string remedy = "Give all nodes the same values. For a quorum, one `CONFIG SET` does that.";
+  std::string remedy =
+      "Give all nodes the same values. For a quorum or `maxmemory`, one `CONFIG SET` does that.";
   for (const auto& [directive, values] : nodes_by_value) {
     directives.push_back(directive);
     for (const auto& [value, names] : values) {

@@ -90,6 +90,7 @@ struct SharedCounters {
   std::atomic<uint32_t> evicting_workers{0};
   /// The worst condition that another member has reported. See ClusterHealth.
   std::atomic<health::MemoryPressure> peer_pressure{health::MemoryPressure::kNone};
+  std::atomic<bool> has_all_writes{true};   // See ClusterHealth::has_all_writes().
   std::atomic<bool> are_disks_full{false};  // See ClusterHealth::are_disks_full().
   /// True if, in addition, this node has used half of its disk reserve.
   std::atomic<bool> is_reserve_low{false};

@@ -19,6 +19,11 @@ class Reference:
         version = tuple(int(part) for part in fields[f"{name}_version"].split(".")[:2])
         return cls(name, version, frozenset(command.decode() for _, command in names))
 
+    def runs_in_scripts(self, command):
+        """Redis 7.0 refuses its older blocking commands in scripts, whereas later servers run them without blocking."""
+        return self.version >= (7, 2) or command.upper() not in (b"BLPOP", b"BRPOP", b"BRPOPLPUSH", b"BLMOVE",
+                                                                 b"BZPOPMIN", b"BZPOPMAX")
+
     def is_at_least(self, **versions):
         """Takes the first version of each server that qualifies, as in redis=(7, 4), valkey=(8, 0)."""
         return self.name in versions and self.version >= versions[self.name]

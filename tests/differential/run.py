@@ -97,8 +97,8 @@ def by_script(words):
     return [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0", *words]
 
 
-def first_difference(ours, theirs, batch, is_scripted):
-    requests = [by_script(words) if is_scripted else words for words, _ in batch]
+def first_difference(ours, theirs, batch, is_scripted, reference):
+    requests = [by_script(words) if is_scripted and reference.runs_in_scripts(words[0]) else words for words, _ in batch]
     for (words, compared), own, other in zip(batch, ours.ask(requests), theirs.ask(requests)):
         if compared(own) != compared(other):
             return f"{words}\n  here:  {own}\n  redis: {other}"
@@ -114,7 +114,7 @@ def compare(ours, theirs, seed, count, progress=None, is_scripted=False, kind=Co
     differences = {}
     for done in range(0, count, BATCH):
         batch = [commands.next() for _ in range(min(BATCH, count - done))]
-        difference = first_difference(ours, theirs, batch, is_scripted)
+        difference = first_difference(ours, theirs, batch, is_scripted, reference)
         if difference:
             differences.setdefault(difference.split()[0],
                                    f"seed {seed}, within command {done + BATCH}: {difference}")

@@ -3,6 +3,7 @@
 import concurrent.futures
 import hashlib
 import itertools
+import os
 import subprocess
 import tempfile
 import unittest
@@ -143,6 +144,22 @@ class DiskSpaceTest(unittest.TestCase):
         send(client, [("DEL", key) for key in written[::2]])
         self.wait_for_room()
 
+    def test_deletions_that_rewrite_many_pages_may_use_the_whole_reserve(self):
+        for engine in "rocksdb", "lmdb":
+            with self.subTest(engine):
+                client, node = self.start(engine, [64]), self.cluster.nodes[0]
+                send(client, [("HSET", "hash", number, value_of(str(number))[:200]) for number in range(10_000)])
+                send(client, [("XADD", "jobs", "1-1", "f", "v"), ("XGROUP", "CREATE", "jobs", "workers", 0)])
+                self.ctl("compact")
+                disk = os.statvfs(node.data)
+                with open(node.data / "ballast", "wb") as file:
+                    os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - 3 * MIB)
+                wait_until(lambda: self.statuses() == ["full"], 30, "the node notices")
+                self.assertEqual(client.hdel("hash", *range(0, 10_000, 50)), 200)
+                self.assertEqual(client.hlen("hash"), 9800)
+                self.assertRaisesRegex(redis.ResponseError, FULL, client.xreadgroup, "workers", "one", {"jobs": ">"})
+                self.assertEqual(client.delete("hash", "jobs"), 2)
+
     def test_a_larger_node_rescues_three_full_disks(self):
         self.start("rocksdb", [64] * 3)
         written = self.fill_for_good()
@@ -158,6 +175,7 @@ class DiskSpaceTest(unittest.TestCase):
         self.assertIn("stores only deletions", self.cluster.nodes[0].log())
         self.assertIn("node-1 has run out of disk space, but all keys", self.ctl("status", 1))
         self.ctl("backup")
+        wait_until(lambda: {one.dbsize() for one in self.clients} == {len(written) + 7}, 30, "DBSIZE skips the full node")
         send(client, [("DEL", key) for key in ["large", *written[:2000]]])
         self.wait_for_room()
         kept = written[2000::50]

@@ -1,12 +1,14 @@
 """kindred-ctl export --follow. KINDRED_REDIS8 and KINDRED_VALKEY9 name further targets."""
 
 import os
+import subprocess
 import unittest
 
-from harness.cluster import SECRET, Cluster
+from harness.cluster import SECRET, Cluster, ctl_program
 from harness.following import Export, Source, differences, fill, raw_client, run_all, writing
 from harness.round_trip import NEWER_SERVERS, RoundTrip
 from harness.wait import wait_until
+from harness.wan import WanCluster
 
 
 class LiveExportTest(unittest.TestCase):
@@ -59,6 +61,51 @@ class LiveExportTest(unittest.TestCase):
         tool.finish()
         self.assertEqual(list(differences(self.target.port, self.node.port)), [])
         self.assertEqual(self.calls("restore"), 5)
+
+    def test_no_export_is_complete_without_the_writes_of_a_site_that_is_cut_off(self):
+        cluster = self.enterContext(WanCluster({"east": 1, "north": 1, "west": 1}, 5, {"ring-partitions": 16, "hint-rate": "8kb"}))
+        self.node, north, west = cluster.nodes
+        self.target = Source(self.node.folder.parent)
+        self.addCleanup(self.target.kill)
+        file, target = self.node.folder / "dump.rdb", f"127.0.0.1:{self.target.port}"
+
+        def run(program, *words):
+            return subprocess.run([program, "-p", str(self.node.port), *words], text=True, errors="replace", timeout=90,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+
+        tool = self.follow()
+        tool.expect("Caught up")
+        cluster.isolate([west])
+        run_all(raw_client(west.port), [f"SET stranded:{number} 1" for number in range(300)])
+        for node in self.node, north:
+            cluster.wait_for_members(node, 2)
+        tool.finish(1)
+        self.assertIn("only on nodes that are down", tool.log())
+        copy = (ctl_program(), "copy", f"127.0.0.1:{self.node.port}", target)
+        for command in (ctl_program(), "export", file), copy, ("redis-cli", "--rdb", file):
+            done = run(*command)
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertIn("only on nodes that are down", done.stdout)
+        for command in copy, (ctl_program(), "export", "--follow", target, "--finish"):
+            self.assertEqual(run(*command, "--partial").returncode, 0)
+        cluster.heal()
+        cluster.wait_for_members(self.node, 3)
+        done = run(*copy)
+        self.assertEqual((done.returncode, self.target.client.dbsize()), (0, 300), done.stdout)
+
+    def test_evictions_by_another_node_fail_a_copy(self):
+        cluster = Cluster(3, {"ring-partitions": 16, "request-timeout-ms": 10000})
+        for setting in ("maxmemory", "1mb"), ("maxmemory-policy", "allkeys-lru"):
+            cluster.nodes[2].set_option(*setting)
+        node = self.enterContext(cluster).nodes[0]
+        source = Source(node.folder.parent)
+        self.addCleanup(source.kill)
+        source.client.mset({number: os.urandom(10_000) for number in range(300)})
+        for words, text in ((["copy", f"127.0.0.1:{source.port}", f"127.0.0.1:{node.port}"], "node-3 has reached its maxmemory"),
+                            (["-p", str(node.port), "status"], "disagree on maxmemory and maxmemory-policy")):
+            done = subprocess.run([ctl_program(), *words], text=True, capture_output=True, timeout=90, check=False)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn(text, " ".join((done.stdout + done.stderr).split()))
 
     def test_expiring_keys_do_not_delay_the_finish(self):
         self.start(1)

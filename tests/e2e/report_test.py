@@ -205,6 +205,27 @@ class ReportTest(unittest.TestCase):
         first.kill()
         self.assertRaisesRegex(redis.ResponseError, "NOQUORUM|NOREPLICAS", connect(third).set, "key", "value")
 
+    def test_no_single_node_chooses_the_quorums_of_a_new_cluster(self):
+        cluster = Cluster(3, SETTINGS)
+        self.addCleanup(cluster.destroy)
+        for node, directives in zip(cluster.nodes, ({"write-quorum": 1}, {"read-quorum": 1}, {"write-quorum": 3})):
+            for setting in directives.items():
+                node.set_option(*setting)
+            node.start()
+        wait_until(lambda: any("the nodes disagree on write-quorum" in node.log() for node in cluster.nodes), 60,
+                   "the founder refuses")
+        odd, other, _ = cluster.nodes
+        odd.stop()
+        odd.set_option("write-quorum", 3)
+        odd.set_option("sloppy-quorum", "yes")
+        cluster.nodes[2].stop()
+        cluster.nodes[2].set_option("durable-quorum", 1)
+        for node in odd, cluster.nodes[2]:
+            node.start()
+        other.wait_ready()
+        self.assertEqual(connect(other).config_get("*-quorum"), {"read-quorum": "majority", "write-quorum": "3",
+                                                                 "durable-quorum": "0", "sloppy-quorum": "versioned"})
+
     def test_a_failed_backup_is_reported_until_one_succeeds(self):
         first, second = self.start(2, {"storage-engine": "rocksdb"})
         self.assertIsNone(ring(first, "REPORT")["backup"]["age_s"])

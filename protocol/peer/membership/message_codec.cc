@@ -18,6 +18,8 @@ void fields(auto& io, Of<membership::Hello> auto& hello) {
   io(hello.promised_to);
   io.choice(hello.joining, membership::Joining::kAtOnce);
   io(hello.joining_cluster);
+  io.list(hello.settings, membership::kSettingsMax,
+          [&io](auto& setting) { io(setting.name, setting.value); });
 }
 
 void fields(auto& io, Of<membership::ConfigOffer> auto& offer) {

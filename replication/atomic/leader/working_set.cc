@@ -455,7 +455,7 @@ OutcomeCode WorkingSet::size_error(size_t bytes) const {
   // Require space for two copies, because the value is stored both in the log and under its key
   // until the log is truncated.
   return error == OutcomeCode::kOk && bytes >= kLargeValueBytes &&
-                 !core.large.has_space_for(2 * bytes)
+                 !core.large.has_space_for(2 * bytes, /*is_committed=*/false)
              ? OutcomeCode::kNoSpaceForRecord
              : error;
 }

@@ -110,8 +110,9 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
   // The key's partition may have changed while the request waited.
   KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
   const bool grows = after.size.bytes > before.size.bytes;
+  const bool applies_log = TableId::kind_of(token) == IdKind::kLogApply;
   if (!(grows ? parts_.storage.accepts_writes() : parts_.storage.accepts_deletions()) ||
-      (bytes >= kLargeValueBytes && !parts_.large.has_space_for(bytes))) {
+      (bytes >= kLargeValueBytes && !parts_.large.has_space_for(bytes, applies_log))) {
     // Nothing was written or lost, so the replica keeps its writer id (actor).
     return StoreStatus::kFailed;
   }
@@ -140,7 +141,7 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
                                     (after.written ? 0 : key.key.size() + kRecordOverheadBytes);
   }
   update_derived(key, before, after, now);
-  if (before.digest != after.digest && TableId::kind_of(token) != IdKind::kLogApply) {
+  if (before.digest != after.digest && !applies_log) {
     parts_.logs->on_key_changed(key);
   }
   return status;

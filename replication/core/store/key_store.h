@@ -134,10 +134,11 @@ class KeyStore {
   }
   /// Returns the error that prevents writing a record of this size, or kOk.
   OutcomeCode size_error(size_t bytes) const {
-    return bytes < kLargeValueBytes            ? OutcomeCode::kOk
-           : bytes > kRecordBytesMax           ? OutcomeCode::kRecordTooLarge
-           : parts_.large.has_space_for(bytes) ? OutcomeCode::kOk
-                                               : OutcomeCode::kNoSpaceForRecord;
+    return bytes < kLargeValueBytes  ? OutcomeCode::kOk
+           : bytes > kRecordBytesMax ? OutcomeCode::kRecordTooLarge
+           : parts_.large.has_space_for(bytes, /*is_committed=*/false)
+               ? OutcomeCode::kOk
+               : OutcomeCode::kNoSpaceForRecord;
   }
   /// Handles a pending store that has failed. The replica or hint gives up its writer id (actor),
   /// because later writes under that id would imply that the lost one is stored.

@@ -200,6 +200,9 @@ void Discovery::send_hello(const Address& to, const Address& dialed, bool is_rep
   hello.seeds = formation_ ? formation_->seeds() : seeds();
   hello.seeds.resize(std::min(hello.seeds.size(), kMembersMax));
   hello.promised_to = synced_promise_;
+  if (is_forming()) {
+    hello.settings = self_.settings.cluster_settings;
+  }
   if (joinable_cluster() != 0) {
     hello.joining =
         self_.settings.auto_join && !stays_out() ? Joining::kAtOnce : Joining::kOnRequest;
@@ -225,8 +228,7 @@ void Discovery::decide_formation(LocalTime now) {
     forget_cluster();
     store_promise(promise->promise);
   } else if (auto* ready = std::get_if<FormationReady>(&decision)) {
-    form_cluster(std::move(ready->members),
-                 std::min(ready->newest_protocol, self_.settings.protocols.newest));
+    form_cluster(std::move(*ready), now);
   } else {
     self_.ports.log(
         LogLevel::kNotice,
@@ -258,21 +260,27 @@ void Discovery::note_waiting(const std::string& reason, LocalTime now) {
   self_.ports.log(LogLevel::kDetail, "Waiting for a cluster: " + reason);
 }
 
-void Discovery::form_cluster(std::vector<Member> members, ProtocolVersion protocol) {
+void Discovery::form_cluster(FormationReady ready, LocalTime now) {
   KINDRED_ASSERT(synced_promise_.is_none(),
                  "A node that has promised to join another node never forms a cluster.");
+  std::vector<Member>& members = ready.members;
+  const auto settings =
+      majority_settings(self_.settings.cluster_settings, ready.settings, members.size());
+  if (!settings) {
+    return note_waiting(settings.error(), now);
+  }
   std::ranges::sort(members, {}, &Member::id);
   auto config = std::make_shared<ClusterConfig>();
   config->cluster_id = self_.ports.random();
   config->epoch = 1;
-  config->protocol_version = protocol;
+  config->protocol_version = std::min(ready.newest_protocol, self_.settings.protocols.newest);
   config->replicas = self_.settings.replicas;
   config->ring = BalancedClaim().place(nullptr, claims_of(members),
                                        {self_.settings.partition_count, self_.settings.replicas});
   config->members = std::move(members);
   config->tag_keys.push_back(random_tag_key(self_.ports));
   config->keyspaces = self_.settings.keyspaces;
-  config->settings = self_.settings.cluster_settings;
+  config->settings = *settings;
   if (const Result<> layered = add_layers(config.get()); !layered) {
     return self_.fail("cannot form a cluster with the configured keyspaces: " + layered.error());
   }
@@ -318,7 +326,7 @@ bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) 
         ", and clusters cannot merge; to keep this node's data, start it without seeds, and then "
         "either restart the other nodes empty with this one as their seed, or move the keys with "
         "`kindred-ctl copy`; to do without the data, move this node's data directory away";
-    // An established cluster keeps running, because a seed's address may have been reassigned.
+    // A cluster of several nodes keeps running, because a seed's address may have been reassigned.
     if (self_.config().members.size() == 1) {
       self_.fail(conflict);
       return false;

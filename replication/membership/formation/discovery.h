@@ -87,7 +87,7 @@ class Discovery {
   void decide_formation(LocalTime now);
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
-  void form_cluster(std::vector<Member> members, ProtocolVersion protocol);
+  void form_cluster(FormationReady ready, LocalTime now);
   bool is_own_cluster(const ConfigOffer& offer, LocalTime now) const;
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);

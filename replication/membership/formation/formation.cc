@@ -22,6 +22,25 @@ Promise promise_for(const Hello& hello) {
 
 }  // namespace
 
+Result<std::vector<CommittedSetting>> majority_settings(std::vector<CommittedSetting> own,
+                                                        std::vector<CommittedSetting> others,
+                                                        std::size_t founders) {
+  std::vector<CommittedSetting> all = std::move(others);
+  all.insert(all.end(), own.begin(), own.end());
+  for (CommittedSetting& setting : own) {
+    const auto chosen = std::ranges::find_if(all, [&](const CommittedSetting& one) {
+      return one.name == setting.name &&
+             2 * static_cast<std::size_t>(std::ranges::count(all, one)) > founders;
+    });
+    if (chosen == all.end()) {
+      return make_error("the nodes disagree on " + setting.name +
+                        "; restart them with the same value");
+    }
+    setting = *chosen;
+  }
+  return own;
+}
+
 Formation::Formation(Member self, std::vector<Address> seeds, uint32_t expected)
     : seeds_{.addresses = std::move(seeds)}, expected_(expected) {
   move_to(std::move(self));
@@ -331,6 +350,7 @@ FormationDecision Formation::decide_unbound(const Closure& closure) const {
     }
     ready.members.push_back(hello->member);
     ready.newest_protocol = std::min(ready.newest_protocol, hello->newest_protocol);
+    ready.settings.insert(ready.settings.end(), hello->settings.begin(), hello->settings.end());
   }
   return ready;
 }

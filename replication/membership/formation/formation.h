@@ -27,6 +27,7 @@ struct FormationPromise {
 struct FormationReady {
   std::vector<Member> members;
   ProtocolVersion newest_protocol = UINT16_MAX;  // The newest that all the others support.
+  std::vector<CommittedSetting> settings = {};   // Those of the other members.
 };
 /// The decision to restart cluster formation with new node and directory ids, which releases this
 /// node from its promise. This breaks the deadlock in which every node has promised to join a node
@@ -35,6 +36,12 @@ struct FormationRenewal {};
 
 using FormationDecision =
     std::variant<FormationWait, FormationPromise, FormationReady, FormationRenewal>;
+
+/// Returns, for each of this node's settings, the value that more than half of the `founders` have,
+/// so that one misconfigured node cannot decide for all. Fails if there is no such value.
+Result<std::vector<CommittedSetting>> majority_settings(std::vector<CommittedSetting> own,
+                                                        std::vector<CommittedSetting> others,
+                                                        std::size_t founders);
 
 /// During cluster formation, a node may promise to join only the cluster of one particular node.
 /// This says whether such a promise allows it to join a given cluster.

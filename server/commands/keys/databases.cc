@@ -679,6 +679,11 @@ Async<> sync_rdb(Call& call) {
   if (client.subscriber().is_active() || client.tracker() != nullptr) {
     co_return call.error("ERR SYNC needs a connection without subscriptions, MONITOR or tracking");
   }
+  if (!client.info().wants_only_functions && !call.hub().counters().has_all_writes) {
+    co_return call.error(
+        "NOREPLICAS acknowledged writes may exist only on nodes that are down; start those nodes, "
+        "or do without them with `kindred-ctl export --partial`");
+  }
   client.info().no_touch = true;
   RdbStream stream(call);
   const bool is_complete = co_await stream.send();

@@ -36,6 +36,7 @@ void HealthHost::refresh() {
     readiness_.tick(now_us);
   }
   health_.tick(now_us);
+  context_.shared.sessions.has_all_writes = health_.has_all_writes();
   context_.shared.sessions.are_disks_full = health_.are_disks_full();
 
   const bool is_busy = drain_.is_handing_over() || (context_.state.is_ready && !shards_);
@@ -81,7 +82,7 @@ void HealthHost::member_down(NodeId member) {
   const membership::Member* down = channel_.cluster_config()->find_member(member);
   if (down != nullptr && context_.state.is_ready && context_.config->cache.evicts()) {
     context_.log.warning("The tombstones of evicted keys will accumulate while " + down->name +
-                         " is unreachable; restart it, or remove it with RING REMOVE");
+                         " is unreachable; restart it, or remove it with `kindred-ctl remove`");
   }
 }
 

@@ -117,15 +117,20 @@ NodeId ViewPublisher::entry_node() const {
 }
 
 ViewPublisher::LiveMembers ViewPublisher::live_members() const {
+  const auto keeps_up = [this](NodeId node) {
+    const auto report = health_.reports().find(node);
+    return !health_.is_departing(node) &&
+           (report == health_.reports().end() || !report->second.refuses_writes);
+  };
   LiveMembers members;
   members.live.push_back(channel_.self_id());
-  if (context_.workers.all_replicas_bootstrapped() && !health_.is_departing(channel_.self_id())) {
+  if (context_.workers.all_replicas_bootstrapped() && keeps_up(channel_.self_id())) {
     members.preferred.push_back(channel_.self_id());
   }
   for (const membership::MemberView& member : membership_.others()) {
     if (member.is_up) {
       members.live.push_back(member.id);
-      if (member.is_bootstrapped && !health_.is_departing(member.id)) {
+      if (member.is_bootstrapped && keeps_up(member.id)) {
         members.preferred.push_back(member.id);
       }
     }

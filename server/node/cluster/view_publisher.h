@@ -33,7 +33,7 @@ class ViewPublisher {
  private:
   struct LiveMembers {
     std::vector<NodeId> live;
-    /// The live members that have all their data and are not drained.
+    /// The live members that have all their data, accept writes and are not drained.
     std::vector<NodeId> preferred;
     friend bool operator==(const LiveMembers&, const LiveMembers&) = default;
   };

@@ -264,7 +264,9 @@ report::NodeReport LocalReporter::describe_node(const core::SiteBacklogs& backlo
   };
   // A cluster that 0.10 has formed stores no quorums until CONFIG SET changes them.
   std::ranges::for_each(config::kQuorumDirectives, add_setting);
-  std::ranges::for_each(std::array{"pipeline-order", "durability", "storage-engine"}, add_setting);
+  std::ranges::for_each(
+      std::array{"pipeline-order", "durability", "storage-engine", "maxmemory", "maxmemory-policy"},
+      add_setting);
   node.resolvers = sources_.resolvers.names();
   node.memory_bytes = anonymous_memory_bytes();
   node.memory_limit_bytes = memory_limit_bytes_;

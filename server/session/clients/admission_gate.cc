@@ -102,7 +102,8 @@ bool is_denied_when_full(Session& session, const commands::CommandSpec& spec,
   const auto is_denied = [&session](const commands::CommandSpec& command,
                                     std::span<const std::string_view> words) {
     if (!runs_script(command)) {
-      return command.has(commands::CommandFlag::kDenyoom);
+      return command.has(commands::CommandFlag::kDenyoom) ||
+             exhausts_reserve(session.hub(), command, words);
     }
     // The command's handler reports an error.
     const auto script = parse_script_request(session.hub().scripts(), command, words);
@@ -151,6 +152,16 @@ const char* no_room_error(SessionHub& hub) {
              ? "OOM command not allowed when free disk space < 'disk-reserve'. Delete keys, "
                "enlarge the disks or add nodes."
              : nullptr;
+}
+
+bool exhausts_reserve(SessionHub& hub, const commands::CommandSpec& spec,
+                      std::span<const std::string_view> args) {
+  if (!hub.counters().is_reserve_low.load(std::memory_order_relaxed)) [[likely]] {
+    return false;
+  }
+  // Each newly delivered entry stays pending until the consumer acknowledges it.
+  return spec.has(commands::CommandFlag::kDenyoom) ||
+         (spec.id == commands::CommandId::kXreadgroup && std::ranges::count(args, ">") != 0);
 }
 
 AdmissionGate::Verdict AdmissionGate::screen(Session& session, const commands::CommandSpec* spec,

@@ -21,6 +21,10 @@ class SessionHub;
 /// Returns the error for commands that add data if `maxmemory` or the disk reserve is reached, and
 /// otherwise null.
 const char* no_room_error(SessionHub& hub);
+/// Returns whether the command must be refused because it would use up the rest of the disk
+/// reserve. That includes commands which Redis allows above `maxmemory`, although they add data.
+bool exhausts_reserve(SessionHub& hub, const commands::CommandSpec& spec,
+                      std::span<const std::string_view> args);
 
 /// What a session can wait for at the AdmissionGate.
 enum class Need : uint8_t {

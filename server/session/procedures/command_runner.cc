@@ -557,7 +557,7 @@ const commands::CommandSpec* CommandRunner::check_call() {
     lua_->refuse("Write commands are not allowed from read-only scripts.");
   } else if (no_room_error_ != nullptr && spec->has(commands::CommandFlag::kDenyoom)) {
     lua_->answer(encode_error(no_room_error_).bytes());
-  } else if (spec->has(commands::CommandFlag::kDenyoom) && hub_.counters().is_reserve_low) {
+  } else if (exhausts_reserve(hub_, *spec, args)) {
     // Redis lets a script that has written exceed `maxmemory`, but a disk cannot be exceeded.
     lua_->abort("the script adds data, but the disks are full; delete keys or add disk space");
   } else {

@@ -88,8 +88,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
              " bytes, including all siblings of its keys (a fixed limit; see max-siblings and "
              "proto-max-bulk-len), nothing was applied";
     case OutcomeCode::kNoSpaceForRecord:
-      return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
-             "disk under 'dir' free, whichever is less; nothing was applied";
+      return "MISCONF no space left for a value this large: it must leave a quarter of "
+             "'disk-reserve' free; nothing was applied";
     case OutcomeCode::kRequestTooLarge:
       return std::string(kRequestTooLargeError);
     case OutcomeCode::kBadOffset:

@@ -268,9 +268,11 @@ class CommandLine {
            "Write to this database, not the original one.");
   }
 
-  void add_drop_siblings(CLI::App* command) {
+  void add_accepted_losses(CLI::App* command) {
     command->add_flag("--drop-siblings", keys_.drops_siblings,
                       "Accept that each key keeps only one version.");
+    command->add_flag("--partial", keys_.may_lack_writes,
+                      "Do without writes that only unreachable nodes hold.");
   }
 
   /// Returns the file to import or export, or an empty string for a standard stream.
@@ -512,7 +514,7 @@ class CommandLine {
         });
     exporting->add_flag("--valkey", is_for_valkey_,
                         "Write field TTLs for Valkey instead of Redis.");
-    add_drop_siblings(exporting);
+    add_accepted_losses(exporting);
     exporting->add_option("FILE", paths_, "The file to write (default: standard output).");
     CLI::Option* target =
         option(exporting, "--follow", "TARGET", target_.server,
@@ -547,6 +549,7 @@ class CommandLine {
     follow_.source = connection_.endpoint;
     follow_.target = target_.endpoint;
     follow_.drops_siblings = keys_.drops_siblings;
+    follow_.may_lack_writes = keys_.may_lack_writes;
     return run_export_follow(follow_, out_);
   }
 
@@ -622,7 +625,7 @@ class CommandLine {
     copy->add_option("FROM", connection_.server, "The source, as HOST:PORT or a URL.")->required();
     copy->add_option("TO", target_.server, "The target, as HOST:PORT or a URL.")->required();
     add_selection(copy);
-    add_drop_siblings(copy);
+    add_accepted_losses(copy);
     add_target_login(copy);
     copy->footer(
         "The login options of `kindred-ctl --help` apply to the source, and the TLS\noptions to "

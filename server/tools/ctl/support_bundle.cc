@@ -168,7 +168,8 @@ Ending run_support_bundle(NodeClient& node, Output& out, std::string path) {
     return out.fail({ExitCode::kFailed, saved.error(), "Name a file in a writable directory."});
   }
   out.paragraph("Wrote " + path +
-                ". It holds addresses, user names and key patterns, but no secrets or values.");
+                ". It holds addresses, user names, key patterns and the names of damaged keys, but "
+                "no secrets or values.");
   return out.finish({{"path", path}, {"missing", bundle.missing}},
                     bundle.missing.empty() ? ExitCode::kSuccess : ExitCode::kWarning);
 }

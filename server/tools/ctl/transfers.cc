@@ -96,7 +96,7 @@ class EvictionWatch {
   std::map<std::string, std::string> infos() {
     const std::string own = target_.ask({"INFO"}).text;
     std::map<std::string, std::string> found = {{"the target", own}};
-    if (!may_evict(own) || transfer::info_field(own, "kindred_version").empty()) {
+    if (transfer::info_field(own, "kindred_version").empty()) {
       return found;
     }
     NodeClient node(endpoint_);

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <functional>
 #include <set>
 #include <span>
 #include <system_error>
+#include <thread>
 #include <unordered_set>
 #include <utility>
 #include <vector>
@@ -35,6 +37,9 @@ class KeyReader {
       : source_(source), selection_(selection), progress_(progress), take_(std::move(take)) {}
 
   void run() {
+    if (!selection_.may_lack_writes && is_product(source_, "kindred") && !wait_for_all_writes()) {
+      return;
+    }
     const bool checks_siblings = !selection_.drops_siblings && source_.has_scan_option("SIBLINGS");
     if (!selection_.drops_siblings && !checks_siblings && is_product(source_, "kindred")) {
       progress_.failed("the source cannot list siblings; upgrade it, or add --drop-siblings");
@@ -51,6 +56,18 @@ class KeyReader {
   }
 
  private:
+  /// Returns false if the transfer has failed.
+  bool wait_for_all_writes() {
+    TransferStatus& status = source_.status();
+    for (bool is_first = true; !has_all_writes(source_) && status.ok(); is_first = false) {
+      if (is_first) {
+        status.notice(kAwaitingWritesNotice);
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(500));
+    }
+    return status.ok();
+  }
+
   /// Returns the selected databases that exist on the source, and starts the progress display. The
   /// list includes a database that should be read but cannot be, so that run() reports it.
   std::vector<uint64_t> list_databases() {
@@ -177,6 +194,27 @@ std::vector<std::string> selected_libraries(std::vector<std::string> libraries,
 }
 
 }  // namespace
+
+bool has_all_writes(RetryingClient& kindred) {
+  TransferStatus& status = kindred.status();
+  const resp::Reply report = kindred.ask({"RING", "REPORT"});
+  const resp::Reply& is_reachable = field_of(report, "writes_reachable");
+  if (is_reachable.is_null()) {
+    // A user who may only read keys can still export a cluster whose members are all up.
+    if (info_field(kindred.ask({"INFO"}).text, "members_down") != "0") {
+      status.fail(
+          "could not check whether nodes that are down hold acknowledged writes; allow "
+          "this user +info and +ring|report, or add --partial to skip the check");
+    }
+    return status.ok();
+  }
+  if (is_reachable.integer == 0) {
+    status.fail(
+        "acknowledged writes may exist only on nodes that are down; start those nodes, or "
+        "add --partial to do without their writes");
+  }
+  return field_of(report, "writes_delivered").integer != 0;
+}
 
 std::set<uint64_t> scan_for_databases(RetryingClient& kindred,
                                       const std::function<bool()>& continues) {

@@ -17,6 +17,12 @@ namespace kindred::transfer {
 /// The number of pipelined DUMP commands. It is small because the source buffers their replies.
 inline constexpr size_t kKeysAtOnce = 32;
 
+/// Returns whether reads at a Kindred node see every acknowledged write. If not, the caller should
+/// wait for hints to be delivered. If the cause is that nodes are down, the transfer stops.
+bool has_all_writes(RetryingClient& kindred);
+inline constexpr char kAwaitingWritesNotice[] =
+    "Waiting until the replicas have received the writes that they missed. --partial skips this.";
+
 /// Returns the databases that have keys. Unlike DBSIZE, it sees every acknowledged write.
 /// `continues` is called after each page.
 std::set<uint64_t> scan_for_databases(RetryingClient& kindred,
@@ -28,7 +34,8 @@ struct Selection {
   std::optional<uint64_t> database;  // The source database, or nullopt for all.
   /// The target database, or nullopt to keep each key's database number.
   std::optional<uint64_t> to_database;
-  bool drops_siblings = false;  // Whether the value that reads return is enough of each key.
+  bool drops_siblings = false;   // Whether the value that reads return is enough of each key.
+  bool may_lack_writes = false;  // Whether to skip the check of has_all_writes().
 
   bool is_partial() const { return database || to_database || pattern != "*"; }
   bool has_libraries() const { return !database && pattern == "*"; }

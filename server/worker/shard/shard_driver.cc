@@ -46,6 +46,10 @@ bool may_be_large(const Message& message) {
          peer::message_bytes_max(message) > peer::kPartBytes;
 }
 
+bool applies_log(StoreToken token) {
+  return core::TableId::kind_of(token) == core::IdKind::kLogApply;
+}
+
 }  // namespace
 
 ShardDriver::ShardDriver(const Parts& parts)
@@ -420,7 +424,7 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
       (key.hint_for == 0 && !is_slow_to_encode(key, state))) {
     return store(key, encode(key, state), durability, token);
   }
-  if (!has_space_for(bytes)) {
+  if (!has_space_for(bytes, applies_log(token))) {
     return StoreStatus::kFailed;
   }
   return note_large_store(key, store_.store_unencoded(key, state, durability, token), token, bytes);
@@ -430,7 +434,7 @@ StoreStatus ShardDriver::store_paged(const KeyRef& key, const State& head, pages
                                      Durability durability, StoreToken token) {
   const size_t bytes = storage::page_bytes(writes);
   const bool is_large = bytes > peer::kPartBytes;
-  if (is_large && !has_space_for(bytes)) {
+  if (is_large && !has_space_for(bytes, applies_log(token))) {
     return StoreStatus::kFailed;
   }
   const StoreStatus status = store_.store_paged(key, record::encode_record_in(key, head, &head_),
@@ -589,7 +593,7 @@ void ShardDriver::receive_large(NodeId from, const peer::Frame& frame,
 
 StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
                                      Durability durability, StoreToken token) {
-  if (!has_space_for(record.size())) {
+  if (!has_space_for(record.size(), applies_log(token))) {
     return StoreStatus::kFailed;
   }
   return note_large_store(key, store_.store_owned(key, Value::kept(record), durability, token),
@@ -669,13 +673,13 @@ bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
          !record::can_encode_in_place(state) && large_records_.find(key, state).empty();
 }
 
-bool ShardDriver::has_space_for(size_t bytes) {
+bool ShardDriver::has_space_for(size_t bytes, bool is_committed) {
   if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
     return true;  // The engine does not use the local disk.
   }
   std::error_code unknown;
   const std::filesystem::space_info disk = std::filesystem::space(state_.config->dir, unknown);
-  const uint64_t reserved = state_.shared.disk_reserve_bytes / 4;
+  const uint64_t reserved = is_committed ? 0 : state_.shared.disk_reserve_bytes / 4;
   return unknown || bytes + large_work_.bytes_for(self_) + reserved <= disk.available;
 }
 

@@ -128,7 +128,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
     return state_.shared.transfers.progress_us(id);
   }
   void note_progress(uint64_t key_hash) override;
-  [[nodiscard]] bool has_space_for(size_t bytes) override;
+  [[nodiscard]] bool has_space_for(size_t bytes, bool is_committed) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
   [[nodiscard]] bool has_background_threads() const override { return true; }
   void run_in_background(BackgroundComputation&& work) override;

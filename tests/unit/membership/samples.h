@@ -42,7 +42,8 @@ inline membership::Hello sample_hello() {
           {{"127.0.0.1", 17002}, {"::1", 17003}},
           {2, 1002, {"127.0.0.1", 17002}},
           membership::Joining::kOnRequest,
-          77};
+          77,
+          {{"write-quorum", "2"}}};
 }
 
 inline membership::SwimMessage sample_ping() {

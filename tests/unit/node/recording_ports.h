@@ -71,7 +71,7 @@ class RecordingPorts : public MemoryPagePorts, public LargeRecordPorts {
     const auto found = moved.find(id);
     return found != moved.end() ? found->second : 0;
   }
-  bool has_space_for(size_t bytes) override { return bytes <= room_bytes; }
+  bool has_space_for(size_t bytes, bool /*is_committed*/) override { return bytes <= room_bytes; }
   bool has_background_threads() const override { return true; }
   void run_in_background(BackgroundComputation&& work) override {
     asides.push_back(std::move(work));

@@ -354,8 +354,15 @@ class LiveExport {
     }
   }
 
-  /// Returns false if the source has changed meanwhile.
+  /// Returns false if the source has changed meanwhile, or is about to.
   bool finish() {
+    if (!options_.may_lack_writes && !has_all_writes(source_)) {
+      if (status_.ok() && !std::exchange(has_awaited_writes_, true)) {
+        status_.notice(kAwaitingWritesNotice);
+      }
+      last_write_ = Clock::now();
+      return false;
+    }
     const Clock::time_point began = Clock::now();
     const auto result = options_.skips_comparison ? std::nullopt : conclude();
     check_untracked();
@@ -415,6 +422,7 @@ class LiveExport {
   std::string libraries_;  // The FUNCTION DUMP that the target has received.
   std::string untracked_calls_;
   bool is_for_valkey_ = false;
+  bool has_awaited_writes_ = false;
   uint64_t database_count_ = 0;
   std::set<uint64_t> databases_;  // Those that either side has used.
   uint64_t key_count_ = 0;

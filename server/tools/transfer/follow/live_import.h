@@ -23,6 +23,7 @@ struct FollowOptions {
   bool skips_comparison = false;  // Finish without comparing.
   bool detaches = false;          // End an interrupted import without contacting the source.
   bool drops_siblings = false;    // Do not count siblings as differences of an export.
+  bool may_lack_writes = false;   // Finish an export without checking has_all_writes().
 };
 
 struct FollowProgress {
