@@ -177,6 +177,9 @@ def run_unit(checkout, port, unit):
     except subprocess.TimeoutExpired:
         os.killpg(runner.pid, signal.SIGKILL)
         output = runner.communicate()[0] + "\n[exception]: timed out\n"
+    except KeyboardInterrupt:
+        os.killpg(runner.pid, signal.SIGKILL)
+        raise
     return COLOURS.sub("", output)
 
 
@@ -230,4 +233,5 @@ if __name__ == "__main__":
     parser.add_argument("units", nargs="*")
     if "KINDRED_REDIS74" not in os.environ:
         sys.exit(__doc__)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the server and the tests, as for Ctrl-C.
     sys.exit(main(**vars(parser.parse_args())))
