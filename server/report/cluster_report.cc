@@ -399,9 +399,12 @@ bool ClusterReport::are_writes_reachable() const {
 }
 
 bool ClusterReport::are_writes_delivered() const {
+  constexpr uint64_t kInFlightMsMax = 1000;
   std::vector<NodeId> lagging;
   for (const NodeSummary& node : nodes_) {
-    if (node.hints_waiting != 0) {
+    // A write that a whole data centre has missed has a hint for at most one of its nodes.
+    const auto site = std::ranges::find(sites_, node.member->datacenter, &SiteSummary::name);
+    if (node.hints_waiting != 0 || (site != sites_.end() && site->lag_ms > kInFlightMsMax)) {
       lagging.push_back(node.member->id);
     }
   }

@@ -63,7 +63,7 @@ class LiveExportTest(unittest.TestCase):
         self.assertEqual(self.calls("restore"), 5)
 
     def test_no_export_is_complete_without_the_writes_of_a_site_that_is_cut_off(self):
-        cluster = self.enterContext(WanCluster({"east": 1, "north": 1, "west": 1}, 5, {"ring-partitions": 16, "hint-rate": "8kb"}))
+        cluster = self.enterContext(WanCluster({"east": 1, "north": 1, "west": 1}, 5, {"ring-partitions": 16}))
         self.node, north, west = cluster.nodes
         self.target = Source(self.node.folder.parent)
         self.addCleanup(self.target.kill)
@@ -76,7 +76,7 @@ class LiveExportTest(unittest.TestCase):
         tool = self.follow()
         tool.expect("Caught up")
         cluster.isolate([west])
-        run_all(raw_client(west.port), [f"SET stranded:{number} 1" for number in range(300)])
+        raw_client(west.port).set("stranded", 1)
         for node in self.node, north:
             cluster.wait_for_members(node, 2)
         tool.finish(1)
@@ -88,10 +88,22 @@ class LiveExportTest(unittest.TestCase):
             self.assertIn("only on nodes that are down", done.stdout)
         for command in copy, (ctl_program(), "export", "--follow", target, "--finish"):
             self.assertEqual(run(*command, "--partial").returncode, 0)
+
+    def test_a_copy_waits_for_the_writes_that_its_site_has_missed(self):
+        cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, {"ring-partitions": 16, "workers": 1}, megabits=2))
+        node = cluster.site("east")[0]
+        target = Source(node.folder.parent)
+        self.addCleanup(target.kill)
+        cluster.isolate(cluster.site("west"))
+        writer = raw_client(cluster.site("west")[0].port)
+        for number in range(200):
+            writer.set(f"{{one-partition}}:{number}", os.urandom(5000))
+        cluster.wait_for_members(node, 3)
         cluster.heal()
-        cluster.wait_for_members(self.node, 3)
-        done = run(*copy)
-        self.assertEqual((done.returncode, self.target.client.dbsize()), (0, 300), done.stdout)
+        cluster.wait_for_members(node, 6)
+        subprocess.run([ctl_program(), "copy", f"127.0.0.1:{node.port}", f"127.0.0.1:{target.port}"], timeout=120,
+                       capture_output=True, check=True)
+        self.assertEqual(target.client.dbsize(), 200)
 
     def test_evictions_by_another_node_fail_a_copy(self):
         cluster = Cluster(3, {"ring-partitions": 16, "request-timeout-ms": 10000})
