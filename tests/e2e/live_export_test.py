@@ -90,7 +90,7 @@ class LiveExportTest(unittest.TestCase):
             self.assertEqual(run(*command, "--partial").returncode, 0)
 
     def test_a_copy_waits_for_the_writes_that_its_site_has_missed(self):
-        cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, {"ring-partitions": 16, "workers": 1}, megabits=2))
+        cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, {"ring-partitions": 16, "hint-rate": "200kb"}))
         node = cluster.site("east")[0]
         target = Source(node.folder.parent)
         self.addCleanup(target.kill)
@@ -101,9 +101,9 @@ class LiveExportTest(unittest.TestCase):
         cluster.wait_for_members(node, 3)
         cluster.heal()
         cluster.wait_for_members(node, 6)
-        subprocess.run([ctl_program(), "copy", f"127.0.0.1:{node.port}", f"127.0.0.1:{target.port}"], timeout=120,
-                       capture_output=True, check=True)
-        self.assertEqual(target.client.dbsize(), 200)
+        done = subprocess.run([ctl_program(), "copy", f"127.0.0.1:{node.port}", f"127.0.0.1:{target.port}"], timeout=120,
+                              text=True, capture_output=True, check=False)
+        self.assertEqual((done.returncode, target.client.dbsize()), (0, 200), done.stderr)
 
     def test_evictions_by_another_node_fail_a_copy(self):
         cluster = Cluster(3, {"ring-partitions": 16, "request-timeout-ms": 10000})

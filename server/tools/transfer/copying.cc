@@ -23,6 +23,8 @@ namespace kindred::transfer {
 
 namespace {
 
+constexpr std::chrono::milliseconds kReportPause(500);
+
 /// Returns whether the server is the given product, such as "valkey".
 bool is_product(RetryingClient& server, const std::string& name) {
   return !info_field(server.ask({"INFO", "server"}).text, name + "_version").empty();
@@ -63,7 +65,7 @@ class KeyReader {
       if (is_first) {
         status.notice(kAwaitingWritesNotice);
       }
-      std::this_thread::sleep_for(std::chrono::milliseconds(500));
+      std::this_thread::sleep_for(kReportPause);
     }
     return status.ok();
   }
@@ -197,9 +199,20 @@ std::vector<std::string> selected_libraries(std::vector<std::string> libraries,
 
 bool has_all_writes(RetryingClient& kindred) {
   TransferStatus& status = kindred.status();
-  const resp::Reply report = kindred.ask({"RING", "REPORT"});
-  const resp::Reply& is_reachable = field_of(report, "writes_reachable");
-  if (is_reachable.is_null()) {
+  // A node that is only slow to answer is waited for. One that is down may be about to return.
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(3);
+  const auto lacks_nodes = [](const resp::Reply& report) {
+    return field_of(report, "writes_reachable").integer == 0 &&
+           std::ranges::any_of(field_of(report, "nodes").elements, [](const resp::Reply& node) {
+             return field_of(node, "state").text == "down";
+           });
+  };
+  resp::Reply report = kindred.ask({"RING", "REPORT"});
+  while (lacks_nodes(report) && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::sleep_for(kReportPause);
+    report = kindred.ask({"RING", "REPORT"});
+  }
+  if (field_of(report, "writes_delivered").is_null()) {
     // A user who may only read keys can still export a cluster whose members are all up.
     if (info_field(kindred.ask({"INFO"}).text, "members_down") != "0") {
       status.fail(
@@ -208,7 +221,7 @@ bool has_all_writes(RetryingClient& kindred) {
     }
     return status.ok();
   }
-  if (is_reachable.integer == 0) {
+  if (lacks_nodes(report)) {
     status.fail(
         "acknowledged writes may exist only on nodes that are down; start those nodes, or "
         "add --partial to do without their writes");
