@@ -90,7 +90,8 @@ class LiveExportTest(unittest.TestCase):
             self.assertEqual(run(*command, "--partial").returncode, 0)
 
     def test_a_copy_waits_for_the_writes_that_its_site_has_missed(self):
-        cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, {"ring-partitions": 16, "hint-rate": "200kb"}))
+        without_hints = {"ring-partitions": 16, "hint-store-max": 0, "background-rate": "300kb"}
+        cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, without_hints))
         node = cluster.site("east")[0]
         target = Source(node.folder.parent)
         self.addCleanup(target.kill)
