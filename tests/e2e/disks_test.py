@@ -121,7 +121,7 @@ class StorageErrorTest(DisksTest):
             self.addCleanup(SmallDisk(node.data, 64).unmount)
         self.cluster.start()
         for node in nodes:  # One of the nodes forwards the write.
-            with self.assertRaisesRegex(redis.ResponseError, "no space left for a value this large.*'dir'"):
+            with self.assertRaisesRegex(redis.ResponseError, "no space left for a value this large.*'disk-reserve'"):
                 client_of(node).set("k", b"v" * (80 << 20))
             self.assertTrue(sets(node, "small", "v"))
         self.assertIsNone(client_of(nodes[0]).get("k"))

@@ -272,7 +272,7 @@ class CommandLine {
     command->add_flag("--drop-siblings", keys_.drops_siblings,
                       "Accept that each key keeps only one version.");
     command->add_flag("--partial", keys_.may_lack_writes,
-                      "Do without writes that only unreachable nodes hold.");
+                      "Accept that unreachable nodes may hold writes.");
   }
 
   /// Returns the file to import or export, or an empty string for a standard stream.
