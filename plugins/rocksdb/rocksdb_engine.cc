@@ -16,6 +16,7 @@
 #include <filesystem>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <shared_mutex>
 #include <string>
 #include <string_view>
@@ -194,7 +195,9 @@ class RocksdbEngine : public Engine {
     options.disableWAL = durability == Durability::kNone;
     options.sync = durability == Durability::kGroup;
     return change([&](rocksdb::DB& db) {
-      wait_for_room(batch.payload_bytes());
+      if (!wait_for_room(batch.payload_bytes())) {
+        return rocksdb::Status::NoSpace("a compaction has failed");
+      }
       return batch.empty() ? db.FlushWAL(true) : db.Write(options, &writes);
     });
   }
@@ -322,8 +325,15 @@ class RocksdbEngine : public Engine {
     // A file can move to the last level with its deletion markers, which would slow down scans.
     options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
     options.canceled = stop;
-    const rocksdb::Status flushed = db_->Flush(rocksdb::FlushOptions());
-    return to_status(flushed.ok() ? db_->CompactRange(options, nullptr, nullptr) : flushed);
+    rocksdb::Status status = db_->Flush(rocksdb::FlushOptions());
+    std::string first;
+    for (const std::string& last : compaction_steps()) {
+      const rocksdb::Slice begin(first);
+      const rocksdb::Slice end(last);
+      status = status.ok() ? db_->CompactRange(options, &begin, &end) : status;
+      first = last + '\0';
+    }
+    return to_status(status);
   }
 
   Status checkpoint(const std::string& dir) override {
@@ -420,20 +430,42 @@ class RocksdbEngine : public Engine {
 
   bool is_compacting() {
     return property("rocksdb.num-running-compactions") != 0 ||
-           (property("rocksdb.compaction-pending") != 0 &&
-            property("rocksdb.background-errors") == 0);
+           property("rocksdb.compaction-pending") != 0;
   }
 
   // Stalls writes while compactions may still free space, because overwrites can add garbage faster
-  // than they remove it. A file system does not announce free space, so this polls.
-  void wait_for_room(std::uint64_t bytes) {
+  // than they remove it. A file system does not announce free space, so this polls. Returns false
+  // if one has failed. Until it is reopened, RocksDB then demands twice the space for each.
+  bool wait_for_room(std::uint64_t bytes) {
     if (bytes == 0 || (unchecked_bytes_ += bytes) < options_.write_buffer_size / 2) {
-      return;
+      return true;
     }
     unchecked_bytes_ = 0;
     while (is_compacting() && is_short_of_room()) {
+      if (property("rocksdb.background-errors") != 0) {
+        return false;
+      }
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
+    return true;
+  }
+
+  // Divides the files into ranges that fit into one compaction, and returns the last key of each.
+  // CompactRange() alone would merge two distant files with everything between them at once.
+  std::set<std::string> compaction_steps() {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    db_->GetLiveFilesMetaData(&files);
+    std::ranges::sort(files, {}, &rocksdb::LiveFileMetaData::largestkey);
+    std::set<std::string> steps;
+    std::uint64_t bytes = 0;
+    for (const rocksdb::LiveFileMetaData& file : files) {
+      bytes += file.size;
+      if (bytes >= options_.max_compaction_bytes / 2 || &file == &files.back()) {
+        steps.insert(file.largestkey);
+        bytes = 0;
+      }
+    }
+    return steps;
   }
 
   // An ingested file lands above the first level that it overlaps. Returns whether merging the two

@@ -207,7 +207,7 @@ void fields(auto& io, Of<TreeReply> auto& message) {
 
 void fields(auto& io, Of<RoundCall> auto& message) {
   io(message.id);
-  io.choice(message.part, RoundStep::kAsk);
+  io.choice(message.part, RoundStep::kConfirm);
   io.varint(message.epoch, message.config_version);
   partition_field(io, message.partition);
   io.varint(message.round, message.base);

@@ -39,7 +39,11 @@ bool Forwarder::Request::is_in_doubt() const {
 
 void Forwarder::Request::abandon_attempt() {
   message.is_in_doubt = message.is_in_doubt || sent_by;
-  begun_in = sent_by ? sent_by.term : begun_in;
+  if (sent_by) {
+    begun_in = sent_by.term;
+    abandoned_attempt = message.attempt;
+    late_reply = nullptr;
+  }
   sent_by = {};
 }
 
@@ -174,12 +178,18 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
     return;
   }
   const auto found = queue->second.find(reply.id.sequence);
-  // Ignore replies to earlier attempts. An attempt that wrote nothing is not logged, so the latest
-  // attempt may execute again with a different result.
-  if (found == queue->second.end() || found->second.message.attempt != reply.attempt) {
+  if (found == queue->second.end()) {
     return;
   }
   Request& request = found->second;
+  // A reply to an earlier attempt cannot end the request. An attempt that wrote nothing is not
+  // logged, so the latest attempt may execute again with a different result.
+  if (reply.attempt != request.message.attempt) {
+    if (reply.attempt == request.abandoned_attempt && reply.status == Status::kDone) {
+      request.late_reply = std::make_unique<ExecuteReply>(reply);
+    }
+    return;
+  }
   request.message.interruptions = std::max(request.message.interruptions, reply.interruptions);
   switch (reply.status) {
     case Status::kDone:
@@ -190,6 +200,10 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
       core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
       return finish(group, reply.id.sequence, Result::kDone, &reply, now);
     case Status::kUnknown:
+      if (const auto late = std::move(request.late_reply); late != nullptr) {
+        late->attempt = reply.attempt;  // It is the last attempt that was executed.
+        return on_reply(group, *late, now);
+      }
       return finish(group, reply.id.sequence, Result::kUnknown, nullptr, now);
     case Status::kInProgress:
       request.is_poll_unanswered = false;

@@ -132,6 +132,10 @@ class Topology {
   /// Returns true if the member is about to stop, so that requests should not be forwarded to it.
   bool is_departing(NodeId node) const { return std::ranges::count(departing_, node) != 0; }
   void set_departing(std::vector<NodeId> members) { departing_ = std::move(members); }
+  /// Returns true if the member, which may be this node, has reported that its disk takes no
+  /// writes.
+  bool refuses_writes(NodeId node) const { return std::ranges::count(refusing_, node) != 0; }
+  void set_refusing(std::vector<NodeId> members) { refusing_ = std::move(members); }
   /// Returns how many replicas in the preference list are believed to be up, including this node.
   uint8_t replicas_up(uint16_t partition) const { return reach_[partition].all.serving.up; }
   /// These functions count the live old and new replicas of a moving partition. Without a move,
@@ -213,6 +217,7 @@ class Topology {
   std::vector<std::vector<uint16_t>> group_partitions_;
   std::vector<ReplicaGroup> local_groups_;  // By partition. It is empty if there is only one site.
   std::vector<NodeId> departing_;
+  std::vector<NodeId> refusing_;
   std::vector<ClaimMember> claim_members_;
   /// The fallback nodes of each partition, computed on first use.
   std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;

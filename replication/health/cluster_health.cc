@@ -167,13 +167,20 @@ void ClusterHealth::recompute() {
   }
 
   std::vector<NodeId> departing;
+  std::vector<NodeId> refusing;
   for (const auto& [member, report] : reports_) {
     if (report.lifecycle == Lifecycle::kDrained || report.lifecycle == Lifecycle::kStopping) {
       departing.push_back(member);
     }
+    if (report.refuses_writes) {
+      refusing.push_back(member);
+    }
   }
   if (std::exchange(departing_, departing) != departing) {
     ports_.set_departing(departing_);
+  }
+  if (std::exchange(refusing_, refusing) != refusing) {
+    ports_.set_refusing(refusing_);
   }
 }
 

@@ -33,6 +33,8 @@ class HealthPorts {
   virtual void yield(bool yields) = 0;
   /// Calls Shard::set_departing() on every shard.
   virtual void set_departing(const std::vector<NodeId>& members) = 0;
+  /// Calls Shard::set_refusing() on every shard.
+  virtual void set_refusing(const std::vector<NodeId>& members) = 0;
   /// Calls Shard::catch_up() on every shard, and `done` when all have finished.
   virtual void catch_up(std::function<void()> done) = 0;
 };
@@ -121,6 +123,7 @@ class ClusterHealth {
   Reports reports_;
   std::vector<PartitionIndex> unavailable_;
   std::vector<NodeId> departing_;
+  std::vector<NodeId> refusing_;
   bool serves_any_key_ = false;
   bool has_all_writes_ = false;
   bool are_disks_full_ = false;

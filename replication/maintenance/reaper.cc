@@ -1,6 +1,7 @@
 #include "replication/maintenance/reaper.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "replication/base/assert.h"
 #include "replication/base/timing.h"
@@ -76,12 +77,19 @@ void Reaper::queue_due_partitions(Now now) {
   resume(now);
 }
 
+/// A replica that refuses writes would not find the keys that it has missed. Two nodes may briefly
+/// both coordinate, which is safe because no replica votes for a round below its last vote.
+bool Reaper::coordinates(uint16_t partition) const {
+  const auto owners = core_.topology.owners(partition);
+  const auto first = std::ranges::find_if_not(
+      owners, [this](NodeId node) { return core_.topology.refuses_writes(node); });
+  return !owners.empty() && (first != owners.end() ? *first : owners.front()) == core_.self;
+}
+
 /// Returns whether this node coordinates the partition's tombstone cleanup and may have something
 /// to remove.
 bool Reaper::is_due(uint16_t partition, Now now) {
-  const auto owners = core_.topology.owners(partition);
-  if (owners.empty() || owners.front() != core_.self ||
-      (is_cache() && !is_worth_scanning(partition, now))) {
+  if (!coordinates(partition) || (is_cache() && !is_worth_scanning(partition, now))) {
     return false;
   }
   core::LocalReplica& replica = core_.replicas.at(partition);
@@ -256,6 +264,10 @@ void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now no
   if (!page.ok || (page.entries.empty() && !page.is_last) || !is_round_current(batch)) {
     return give_up(batch, core_.self);
   }
+  // Every replica must store a counter before it is folded.
+  const bool may_fold =
+      std::ranges::none_of(core_.topology.owners(batch.partition),
+                           [this](NodeId node) { return core_.topology.refuses_writes(node); });
   batch.is_last = batch.scanner.visit(page, [&](const core::VisitedKey& key) {
     if (is_full(batch)) {
       return false;
@@ -263,7 +275,7 @@ void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now no
     std::optional<Item> item = reap_candidate(key, now);
     if ((!item || !item->is_drop) && needs_fold(key, now)) {
       passes_[batch.partition].next_due_ms = 0;  // A later scan removes the resets of the fold.
-      if (folder_.has_room()) {
+      if (may_fold && folder_.has_room()) {
         batch.folds.push_back({KeyHolder(key.entry.key), key.state.context});
       }
     } else if (item) {
@@ -398,6 +410,7 @@ void Reaper::send_calls(ActiveRound& batch, Now now) {
   message.id = batch.request;
   message.part = phase == Phase::kPreparing       ? RoundStep::kPrepare
                  : phase == Phase::kBlockingHints ? RoundStep::kFenceHints
+                 : phase == Phase::kConfirming    ? RoundStep::kConfirm
                                                   : RoundStep::kCommit;
   message.epoch = batch.epoch;
   message.config_version = batch.config_version;
@@ -406,7 +419,7 @@ void Reaper::send_calls(ActiveRound& batch, Now now) {
   message.base = batch.base;
   std::vector<ReapItem> items;
   for (const Item& item : batch.items) {
-    if (item.is_agreed && phase != Phase::kBlockingHints) {
+    if (phase == Phase::kConfirming || (item.is_agreed && phase != Phase::kBlockingHints)) {
       items.push_back({item.key.ref(), item.digest, item.is_drop});
     }
   }
@@ -448,6 +461,8 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
     give_up(batch, from);
   } else if (batch.phase == Phase::kPreparing) {
     take_vote(batch, from, reply);
+  } else if (batch.phase == Phase::kConfirming) {
+    take_confirmation(batch, from, reply);
   }
   if (batch.phase != Phase::kIdle && batch.waiting.empty()) {
     phase_done(batch, now);
@@ -461,11 +476,24 @@ void Reaper::take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply)
   }
   for (size_t i = 0; i < batch.items.size(); ++i) {
     Item& item = batch.items[i];
-    item.is_agreed = item.is_agreed && reply.agreed[i] != '\0';
+    const auto vote = static_cast<Vote>(reply.agreed[i]);
+    item.is_agreed = item.is_agreed && (vote == Vote::kStored || vote == Vote::kAbsent);
+    if (vote == Vote::kAbsent) {
+      batch.absent[from].push_back(i);
+    }
   }
   batch.in_use.insert(std::ranges::upper_bound(batch.in_use, reply.actor), reply.actor);
   if (!batch.items.empty() && std::ranges::none_of(batch.items, &Item::is_agreed)) {
     give_up(batch, from);  // The replicas differ, so anti-entropy must run first.
+  }
+}
+
+/// A replica without the tombstone could have received the deleted value after its vote. It now
+/// rejects such data, so a key that is still absent may be removed.
+void Reaper::take_confirmation(ActiveRound& batch, NodeId from, const RoundReply& reply) {
+  for (const size_t index : batch.absent.at(from)) {
+    batch.items[index].is_agreed &=
+        index < reply.agreed.size() && static_cast<Vote>(reply.agreed[index]) == Vote::kAbsent;
   }
 }
 
@@ -481,7 +509,13 @@ void Reaper::phase_done(ActiveRound& batch, Now now) {
       }
       return call(batch, Phase::kBlockingHints, members, now);
     }
-    case Phase::kBlockingHints: {
+    case Phase::kBlockingHints:
+      if (!batch.absent.empty()) {
+        const auto nodes = std::views::keys(batch.absent);
+        return call(batch, Phase::kConfirming, std::vector(nodes.begin(), nodes.end()), now);
+      }
+      [[fallthrough]];
+    case Phase::kConfirming: {
       // Commit locally first. The removal of these tombstones is final once this replica has stored
       // the cleanup round's number.
       const NodeId own[] = {core_.self};

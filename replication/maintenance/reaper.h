@@ -17,9 +17,9 @@ namespace kindred::maintenance {
 
 /// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries. Each
 /// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
-/// the partition must agree. The partition's first replica coordinates the rounds, one at a time
-/// per shard. Across a WAN, where a round takes three round trips, several partitions run at once.
-/// The same holds in a cache, whose rounds must keep up with its evictions.
+/// the partition must agree. The partition's first replica that accepts writes coordinates the
+/// rounds, one at a time per shard. Across a WAN, where a round takes three round trips, several
+/// partitions run at once. The same holds in a cache, whose rounds must keep up with its evictions.
 ///
 /// In each round, the coordinator scans for candidates, the replicas vote on them, all members
 /// confirm that they hold no hints for the partition, and the coordinator commits and announces the
@@ -34,7 +34,7 @@ class Reaper {
         counter_(core.config.id_seed) {}
 
   /// Queues a tombstone cleanup round for each partition that has something to remove and whose
-  /// first replica is this node. Does nothing if the previous cycle is still running.
+  /// rounds this node coordinates. Does nothing if the previous cycle is still running.
   void start_cycle(Now now);
   void tick(Now now);
   /// Returns whether tick() has work to do.
@@ -53,6 +53,7 @@ class Reaper {
     kSharing,
     kPreparing,
     kBlockingHints,
+    kConfirming,
     kCommitting,
     kAnnouncing
   };
@@ -81,6 +82,8 @@ class Reaper {
     std::vector<CounterFolder::Candidate> folds;
     uint64_t shared_ms = 0;  // When the sharing of `folds` began.
     std::vector<ActorId> in_use;
+    /// The indexes of the items for which each replica voted Vote::kAbsent.
+    std::map<NodeId, std::vector<size_t>> absent;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
     uint64_t request = 0;         // The id of the outstanding request, or 0.
     uint64_t resend_at_us = 0;
@@ -92,6 +95,7 @@ class Reaper {
   void advance(ActiveRound& batch, Now now);
   void resume(Now now);
   void begin(ActiveRound& batch, uint16_t partition, Now now);
+  bool coordinates(uint16_t partition) const;
   bool is_due(uint16_t partition, Now now);
   NodeId find_blocking_node(uint16_t partition) const;
   bool is_round_current(const ActiveRound& batch) const;
@@ -106,6 +110,7 @@ class Reaper {
   void share_counters(ActiveRound& batch, Now now);
   void prepare(ActiveRound& batch, Now now);
   void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
+  static void take_confirmation(ActiveRound& batch, NodeId from, const RoundReply& reply);
   void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);
   void send_calls(ActiveRound& batch, Now now);
   void phase_done(ActiveRound& batch, Now now);

@@ -76,6 +76,7 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
     case RoundStep::kFenceHints:
       return block_old_hints(from, call, now);
     case RoundStep::kCommit:
+    case RoundStep::kConfirm:
       return commit(from, call, now);
     case RoundStep::kAsk:
       return report_round(from, call, now);
@@ -128,7 +129,7 @@ RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
   task.in_use.assign(call.in_use.begin(), call.in_use.end());
   std::ranges::transform(call.in_use, std::back_inserter(task.in_use), log_actor_of);
   std::ranges::sort(task.in_use);
-  task.agreed.assign(call.items.size(), '\0');
+  task.agreed.assign(call.items.size(), static_cast<char>(Vote::kNo));
   for (const ReapItem& item : call.items) {
     task.items.push_back({KeyHolder(item.key), item.digest, item.is_drop});
   }
@@ -210,6 +211,9 @@ void RoundVoter::on_mark_saved(Task& task, bool ok, Now now) {
                    : RoundStatus::kNotNow,
                now);
   }
+  if (task.call.part == RoundStep::kConfirm) {
+    return take_items(task, now);
+  }
   if (task.call.part == RoundStep::kCommit) {
     if (replica.reaped.size() + task.items.size() > kReapedMax) {
       // Forgetting is safe: any tombstones that return are removed by a later cleanup.
@@ -230,6 +234,10 @@ void RoundVoter::on_mark_saved(Task& task, bool ok, Now now) {
     return end(task, RoundStatus::kNotNow, now);
   }
   replica.mark.clean = std::max(replica.mark.clean, task.call.round);
+  send_votes(task, now);
+}
+
+void RoundVoter::send_votes(Task& task, Now now) {
   answer(task.from,
          {task.call.id, RoundStatus::kOk, core_.round_marks.rounds(task.call.partition), task.actor,
           task.agreed},
@@ -277,6 +285,13 @@ void RoundVoter::take_item(Task& task, size_t index, LoadStatus status,
   const Item& item = task.items[index];
   const bool is_vote = task.call.part == RoundStep::kPrepare;
   const core::KeyStats mark = held.stats();
+  if (task.call.part == RoundStep::kConfirm || (is_vote && !mark.written)) {
+    if (item.is_drop && !mark.written && core_.storage.is_deleting_only &&
+        !core_.logs->may_apply(item.key.ref())) {
+      task.agreed[index] = static_cast<char>(Vote::kAbsent);
+    }
+    return;
+  }
   const bool is_live = held.large != nullptr
                            ? held.large->summary().has_live_sibling(now.cluster_ms)
                            : held.state.has_live_sibling(now.cluster_ms);
@@ -306,7 +321,7 @@ void RoundVoter::vote_for_item(Task& task, size_t index, const core::LocalKeySta
   }
   const StoreStatus status = store_item(task, index, mark, held, now);
   task.has_failed = task.has_failed || status == StoreStatus::kFailed;
-  task.agreed[index] = '\1';
+  task.agreed[index] = static_cast<char>(Vote::kStored);
 }
 
 void RoundVoter::reap_item(Task& task, size_t index, const core::LocalKeyState& held,
@@ -378,7 +393,11 @@ void RoundVoter::items_done(Task& task, Now now) {
   if (task.has_failed) {
     return end(task, RoundStatus::kFailed, now);
   }
-  if (!task.items.empty() && task.agreed.find('\1') == std::string::npos) {
+  if (task.call.part == RoundStep::kConfirm) {
+    return send_votes(task, now);
+  }
+  if (!task.items.empty() &&
+      task.agreed.find_first_not_of(static_cast<char>(Vote::kNo)) == std::string::npos) {
     return end(task, RoundStatus::kUnequal, now);
   }
   if (!may_still_vote(task)) {

@@ -72,6 +72,7 @@ class RoundVoter {
   void items_done(Task& task, Now now);
   void save_mark(Task& task, const core::RoundMark& mark, Now now);
   void on_mark_saved(Task& task, bool ok, Now now);
+  void send_votes(Task& task, Now now);
   void answer(NodeId to, const RoundCall& call, RoundStatus status, Now now);
   void answer(NodeId to, const RoundReply& reply, Now now);
   void end(Task& task, RoundStatus status, Now now);

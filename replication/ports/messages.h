@@ -304,6 +304,15 @@ enum class RoundStep : uint8_t {
   kFenceHints,
   kCommit,  // Tells each replica that the round is committed.
   kAsk,     // Asks a replica for the number of the partition's latest cleanup round.
+  /// Commits the round at a replica that voted Vote::kAbsent, and asks it to vote again.
+  kConfirm,
+};
+
+/// A replica's vote on one key of a reap round.
+enum class Vote : char {
+  kNo = 0,
+  kStored,  // The replica's state of the key matches the digest.
+  kAbsent,  // The replica has missed the key altogether, and has no room for it.
 };
 
 /// A request in a reap round, the protocol in which a partition's replicas agree to remove
@@ -318,7 +327,7 @@ struct RoundCall {
   Round base = 0;  // The last round that was committed before `round`.
   /// For kCommit, the writer ids that the replicas still use, in ascending order.
   std::span<const ActorId> in_use;
-  std::span<const ReapItem> items;  // For kPrepare and kCommit, the keys to clean up.
+  std::span<const ReapItem> items;  // The keys to clean up.
 };
 
 enum class RoundStatus : uint8_t {
@@ -334,8 +343,7 @@ struct RoundReply {
   RoundStatus status = RoundStatus::kOk;
   Rounds rounds;
   ActorId actor = 0;  // In a reply to kPrepare, the replica's current writer id.
-  /// In a reply to kPrepare, one byte for each element of RoundCall::items. It is 1 if the
-  /// replica's state of that key matches the digest.
+  /// In a reply to kPrepare or kConfirm, a Vote for each element of RoundCall::items.
   std::string_view agreed;
 };
 

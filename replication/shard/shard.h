@@ -142,6 +142,10 @@ class Shard {
   void set_departing(std::vector<NodeId> members) {
     core_.topology.set_departing(std::move(members));
   }
+  /// Sets the members whose disks take no writes. They coordinate no tombstone cleanup.
+  void set_refusing(std::vector<NodeId> members) {
+    core_.topology.set_refusing(std::move(members));
+  }
   /// Fetches the writes that this node has missed. A later tick() calls `done`, which must not call
   /// into the shard. Do not call this again before then.
   void catch_up(std::function<void()> done) { anti_entropy_.resync(std::move(done)); }

@@ -234,7 +234,7 @@ MemoryPlan memory_plan(const Config& config) {
   plan.one_request = config.request_memory_limit_bytes != 0 ? config.request_memory_limit_bytes
                                                             : std::min(plan.budget / 4, 512 * kMiB);
   if (config.storage_engine != "memory" && config.storage_engine != "redis") {
-    plan.storage_queue = std::min(plan.storage_queue, planned_reserve(config) / 4);
+    plan.storage_queue = std::min(plan.storage_queue, planned_reserve(config) / 16);
   }
   if (config.storage_engine != "rocksdb") {
     plan.write_buffer = plan.read_cache = plan.memtables = plan.block_cache = 0;

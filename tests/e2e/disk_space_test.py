@@ -183,13 +183,29 @@ class DiskSpaceTest(unittest.TestCase):
                    == [[value_of(key)] for key in kept], 60, "the node catches up")
         self.assertNotIn("rejecting writes", self.cluster.nodes[0].log())
 
+    def test_keys_that_a_full_node_has_missed_are_reaped(self):
+        self.start("rocksdb", [48, None, None])
+        client = self.clients[1]
+        while "stores only deletions" not in self.cluster.nodes[0].log():
+            self.fill(2000)
+        send(client, [("SET", f"brief:{number}", value_of(f"{number}0"), "PX", 500) for number in range(2000)])
+        for one in self.clients:
+            one.config_set("tombstone-grace-ms", 2000)
+        send(client, [(command, f"job:{number}", *value) for number in range(2000)
+                      for command, *value in (("SET", "v"), ("DEL",))])
+        wait_until(lambda: all(one.info("all")["reaped_keys"] >= 4000 for one in self.clients[1:]), 90,
+                   "the expired keys and the tombstones are reaped")
+        self.assertEqual(self.statuses(), ["full", "ok", "ok"])
+
     def test_an_idle_node_returns_the_space_of_deleted_keys(self):
         for engine in "rocksdb", "lmdb":
             with self.subTest(engine):
                 client, node = self.start(engine, [None]), self.cluster.nodes[0]
-                send(client, [("RPUSH", "large", value_of(f"{number}0")) for number in range(1500)])
+                lists = [f"large:{number}" for number in range(10)]
+                send(client, [("RPUSH", lists[number % 10], value_of(f"{number}0")) for number in range(16_000)])
                 written = self.fill(4000)
-                client.delete("large")
+                self.assertGreater(used_mib(node), 300)
+                client.delete(*lists)
                 wait_until(lambda: used_mib(node) < 20, 30, "the space is returned")
                 send(client, [("DEL", key) for key in written[100:]])  # This is too little for that.
                 self.assertIn("Compacted node-1.", self.ctl("compact"))
@@ -207,7 +223,7 @@ class DiskSpaceTest(unittest.TestCase):
         client = self.start("rocksdb", [None] * 3)
         live = {b"live:%d" % number for number in range(10)}
         client.mset(dict.fromkeys(live, "v"))
-        for batch in range(60):
+        for batch in range(600):
             jobs = {f"job:{batch}:{number}": "v" for number in range(500)}
             client.mset(jobs)
             client.delete(*jobs)

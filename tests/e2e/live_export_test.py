@@ -89,6 +89,22 @@ class LiveExportTest(unittest.TestCase):
         for command in copy, (ctl_program(), "export", "--follow", target, "--finish"):
             self.assertEqual(run(*command, "--partial").returncode, 0)
 
+    def test_a_user_without_the_report_exports_only_while_all_nodes_are_up(self):
+        self.start(3)
+        run_all(self.client, ["SET key value", "ACL SETUSER default -ring"])
+        command = [ctl_program(), "-p", str(self.node.port), "export", self.node.folder / "dump.rdb"]
+
+        def export(*options):
+            return subprocess.run([*command, *options], text=True, capture_output=True, timeout=90, check=False)
+
+        self.assertEqual(export().returncode, 0)
+        self.cluster.nodes[2].kill()
+        wait_until(lambda: self.client.info()["members_down"] == 1, 30, "the node is marked down")
+        refused = export()
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("+ring|report", refused.stderr)
+        self.assertEqual(export("--partial").returncode, 0)
+
     def test_a_copy_waits_for_the_writes_that_its_site_has_missed(self):
         without_hints = {"ring-partitions": 16, "hint-store-max": 0, "background-rate": "300kb"}
         cluster = self.enterContext(WanCluster({"east": 3, "west": 3}, 5, without_hints))

@@ -83,7 +83,8 @@ def run_in_parallel(patterns, jobs, group):
             print(f"[{number}/{len(names)}] {futures[future]}: {result}", flush=True)
     finally:
         pool.shutdown(cancel_futures=True)
-        print(*failures, *re.findall(r"^(?:FAIL|ERROR): .*", "".join(failures), re.MULTILINE), sep="\n")
+        headlines = re.findall(r"^(?:FAIL: |ERROR: |[\w.]+Error\b).{0,400}", "".join(failures), re.MULTILINE)
+        print(*failures, *headlines, sep="\n")
     return total
 
 

@@ -234,9 +234,10 @@ def fuzz(log, seconds, *names, env=None):
 
 def stage_fuzz(log):
     """Sends generated commands and scripts to servers with address and UB sanitizers."""
-    if not build(log, ASAN, ["kindred-server"]):  # The fuzzers' own build would tolerate warnings.
+    preset = "asan-dev"  # Compiling takes longer than these short runs.
+    if not build(log, preset, ["kindred-server"]):
         return Tally(failed=1)
-    return fuzz(log, 90, "commands", "counters", "lua", env={"KINDRED_SERVER": str(program(ASAN, "kindred-server"))})
+    return fuzz(log, 90, "commands", "counters", "lua", env={"KINDRED_SERVER": str(program(preset, "kindred-server"))})
 
 
 def stage_fuzz_decoders(log):

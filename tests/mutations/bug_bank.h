@@ -231,6 +231,7 @@
   X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")           \
   X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
   X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
+  X(absence_not_confirmed, "a key is reaped although a replica received it after its vote")        \
   X(logged_key_reaped, "a key is reaped while a log entry for it remains")                         \
   X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
   X(request_in_doubt_falls_back, "a request falls back after it may have been executed")           \

@@ -159,6 +159,7 @@ class HealthCluster {
     }
     void yield(bool) override {}
     void set_departing(const std::vector<NodeId>&) override {}
+    void set_refusing(const std::vector<NodeId>&) override {}
     void catch_up(std::function<void()> done) override { caught_up = std::move(done); }
 
     void refresh() override {

@@ -90,6 +90,31 @@ TEST_F(Failover, RetryBeyondTheHorizonIsNotExecutedAgain) {
   EXPECT_EQ(run(4, increment()).integer, 2);
 }
 
+TEST_F(Failover, LateReplyOfTheOldLeaderReplacesOneThatTheLogOmits) {
+  const std::string large(20'000, 'v');
+  run(1, set(large, kOther));
+  pass_ms(100);
+  const auto is_reply = [](const Message& message) {
+    const auto* led = std::get_if<LeaderMessage>(&message);
+    return led != nullptr && std::holds_alternative<ExecuteReply>(*led->body);
+  };
+  delay(is_reply);
+  std::vector<ClientToken> reads;
+  for (int pair = 0; pair < 3; ++pair) {
+    submit(3, increment(), 1);
+    reads.push_back(submit(3, get(kOther), 1));
+  }
+  pass_ms(20);
+  shard(1).yield();
+  ASSERT_TRUE(run_until([this] { return shard(2).leads(kPartition); }));
+  pass_ms(100);
+  heal();
+  for (const ClientToken token : reads) {
+    EXPECT_TRUE(shown(await(token).state) == large);
+  }
+  EXPECT_EQ(read(3), "3");
+}
+
 TEST_F(Failover, RequestInDoubtDoesNotFallBack) {
   configure_quorum({.sloppy = SloppyQuorum::kYes});
   const ClientToken token = replicate_without_commit(set_field("a", "1"));

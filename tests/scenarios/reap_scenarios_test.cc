@@ -174,6 +174,65 @@ TEST(ReapScenarios, AReplicaWithoutRoomTakesOnlyDeletions) {
   EXPECT_TRUE(has(world.peer(3), world.key(1)));
 }
 
+State expired_value(World& world) {
+  State state = tombstone(world);
+  NewVersion version;
+  version.dot = {stamp_at_ms(kLongAgoMs + 2), kDeleter};
+  version.value = Value::copied("a value that is larger than the old one");
+  version.expire_at_ms = kLongAgoMs + 3;
+  apply_put(state, ClientContext{}, version.dot, &version);
+  return state;
+}
+
+void take_room(World& world, NodeId full) {
+  world.peer(full).shard().set_deleting_only(true);
+  for (NodeId id = 1; id <= 3; ++id) {
+    world.peer(id).shard().set_refusing({full});
+  }
+}
+
+TEST(ReapScenarios, KeysAreReapedAlthoughAReplicaWithoutRoomHasMissedThem) {
+  for (NodeId full = 1; full <= 3; ++full) {
+    World world(1, /*nodes=*/3);
+    world.peer(full).hold(world.key(3), old_value(world), world.now);
+    take_room(world, full);
+    for (const NodeId id : {full % 3 + 1, (full + 1) % 3 + 1}) {
+      world.peer(id).hold(world.key(1), tombstone(world), world.now);
+      world.peer(id).hold(world.key(2), expired_value(world), world.now);
+      world.peer(id).hold(world.key(3), expired_value(world), world.now);
+    }
+    exchange(world);
+    reap(world);
+    for (NodeId id = 1; id <= 3; ++id) {
+      EXPECT_EQ(metrics(world, id).reaped_keys, id == full ? 1U : 3U) << id << " beside " << full;
+    }
+    world.peer(full).shard().set_deleting_only(false);
+    deliver(world, full, world.key(1), old_value(world), Rounds{});
+    EXPECT_FALSE(has(world.peer(full), world.key(1)));
+  }
+}
+
+TEST(ReapScenarios, ATombstoneStaysIfItsValueReachesAReplicaThatVotedWithoutIt) {
+  World world(1, /*nodes=*/3);
+  const KeyRef key = world.key(1);
+  take_room(world, 3);
+  world.peer(1).hold(key, tombstone(world), world.now);
+  world.peer(2).hold(key, tombstone(world), world.now);
+  world.observe = [&](NodeId, const Message& message) {
+    const auto* call = std::get_if<RoundCall>(&message);
+    if (call != nullptr && call->part == RoundStep::kFenceHints && !has(world.peer(3), key)) {
+      world.peer(3).hold(key, old_value(world), world.now);
+    }
+  };
+  reap(world);
+  EXPECT_TRUE(has(world.peer(3), key));
+  world.peer(3).shard().set_deleting_only(false);
+  exchange(world);
+  for (NodeId id = 1; id <= 3; ++id) {
+    EXPECT_EQ(held(world.peer(id), key), tombstone(world)) << "at node " << id;
+  }
+}
+
 TEST(ReapScenarios, HintsForAReplicaWithoutRoomDoNotBlockReapingForGood) {
   World world(17, /*nodes=*/3);
   hold_everywhere(world, world.key(1), tombstone(world));

@@ -111,7 +111,13 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
   KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
   const bool grows = after.size.bytes > before.size.bytes;
   const bool applies_log = TableId::kind_of(token) == IdKind::kLogApply;
-  if (!(grows ? parts_.storage.accepts_writes() : parts_.storage.accepts_deletions()) ||
+  // A replica without room can get rid of an old version only by storing its expired successor.
+  const auto expires_old_version = [&] {
+    return before.written && after.expiry_time_ms != 0 && after.expiry_time_ms <= now.cluster_ms &&
+           parts_.large.has_space_for(bytes, /*is_committed=*/false);
+  };
+  if (!parts_.storage.accepts_deletions() ||
+      (grows && !parts_.storage.accepts_writes() && !expires_old_version()) ||
       (bytes >= kLargeValueBytes && !parts_.large.has_space_for(bytes, applies_log))) {
     // Nothing was written or lost, so the replica keeps its writer id (actor).
     return StoreStatus::kFailed;

@@ -160,7 +160,11 @@ bool MoveDriver::needs_advance() const {
 
 // A merged group waits for the transactions of its sources, which could involve any member.
 bool MoveDriver::should_merge_groups() const {
-  return self_.liveness.are_all_up() && has_groups_to_merge(self_.config());
+  const std::pair version(self_.config().generation, self_.config().epoch);
+  if (std::exchange(examined_version_, version) != version) {
+    has_groups_to_merge_ = has_groups_to_merge(self_.config());
+  }
+  return has_groups_to_merge_ && self_.liveness.are_all_up();
 }
 
 /// Returns whether every member would have all partitions of each merged group on one thread.

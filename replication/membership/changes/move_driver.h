@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/consensus/consensus.h"
@@ -53,6 +54,9 @@ class MoveDriver {
   /// The time at which to send a report on partition moves that the rate limit has delayed.
   uint64_t progress_due_us_ = Liveness::kNever;
   Progress progress_;
+  /// Caches has_groups_to_merge(), which examines every partition, for one generation and epoch.
+  mutable std::pair<uint32_t, uint64_t> examined_version_;
+  mutable bool has_groups_to_merge_ = false;
 };
 
 }  // namespace kindred::membership

@@ -212,6 +212,11 @@ void HealthHost::set_departing(const std::vector<NodeId>& members) {
       [members](worker::Worker& worker) { worker.driver()->shard().set_departing(members); });
 }
 
+void HealthHost::set_refusing(const std::vector<NodeId>& members) {
+  context_.workers.post_to_all(
+      [members](worker::Worker& worker) { worker.driver()->shard().set_refusing(members); });
+}
+
 void HealthHost::catch_up(std::function<void()> done) {
   if (context_.config->anti_entropy_interval_ms == 0) {
     return context_.tasks.run_on_main(std::move(done));

@@ -57,6 +57,7 @@ class HealthHost final : private health::HealthPorts {
 
   void yield(bool yields) override;
   void set_departing(const std::vector<NodeId>& members) override;
+  void set_refusing(const std::vector<NodeId>& members) override;
   void catch_up(std::function<void()> done) override;
 
   const NodeContext& context_;

@@ -329,8 +329,20 @@ void SimNode::delete_only(uint64_t length_us) {
           shards_[shard]->set_deleting_only(is_on);
         }
       }
+      for (Number other = 1; other <= cluster_.node_count(); ++other) {
+        cluster_.node(other).hear_of_refusal(is_on ? std::vector{id()} : std::vector<NodeId>());
+      }
     });
   }
+}
+
+/// Nodes hear of a full disk at different times, so a partition may have two reapers.
+void SimNode::hear_of_refusal(const std::vector<NodeId>& members) {
+  later(cluster_.prng(RandomPurpose::kFaults).below(500'000), [this, members] {
+    for (uint8_t shard = 0; is_ready() && shard < shard_count_; ++shard) {
+      shards_[shard]->shard().set_refusing(members);
+    }
+  });
 }
 
 void SimNode::note_refused_write() {

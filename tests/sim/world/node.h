@@ -156,6 +156,7 @@ class SimNode final : public membership::MembershipPorts {
   void begin_disk_fault(StorageFault storage_fault, uint64_t length_us);
   /// Simulates a disk that has used up half of its reserve.
   void delete_only(uint64_t length_us);
+  void hear_of_refusal(const std::vector<NodeId>& members);
   StorageFault disk_fault() const { return disk_fault_; }
   void note_refused_write();
 

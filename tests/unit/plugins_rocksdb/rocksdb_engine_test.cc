@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <cstdlib>
 #include <filesystem>
+#include <future>
 #include <string>
 #include <utility>
 
@@ -49,6 +50,38 @@ TEST_F(RocksdbEngineTest, SortedLoadIsOrderedWithOtherWritesAcrossARestart) {
   };
   ASSERT_TRUE(opened.engine->scan("", "", collect).ok());
   EXPECT_EQ(found, "a2c3d1");
+}
+
+TEST_F(RocksdbEngineTest, CompactionOfTwoDistantKeysNeedsLittleSpace) {
+  options_.settings.emplace_back("compaction-bytes-max", "1048576");
+  const OpenedEngine opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  std::atomic<bool> stop = false;
+  for (int number = 10'000; number < 13'000; ++number) {
+    const std::string value(10'000, 'v');
+    ASSERT_TRUE(opened.engine->put(std::to_string(number), value, Durability::kNone).ok());
+  }
+  ASSERT_TRUE(opened.engine->compact(&stop).ok());
+  ASSERT_TRUE(opened.engine->put("10000", "first", Durability::kNone).ok());
+  ASSERT_TRUE(opened.engine->put("12999", "last", Durability::kNone).ok());
+
+  const auto disk_bytes = [this] {
+    uintmax_t bytes = 0;
+    for (const auto& file : std::filesystem::directory_iterator(options_.dir)) {
+      std::error_code deleted;
+      const uintmax_t size = file.file_size(deleted);
+      bytes += deleted ? 0 : size;
+    }
+    return bytes;
+  };
+  const uintmax_t before = disk_bytes();
+  uintmax_t peak = before;
+  auto compacted = std::async(std::launch::async, [&] { return opened.engine->compact(&stop); });
+  while (compacted.wait_for(std::chrono::milliseconds(1)) != std::future_status::ready) {
+    peak = std::max(peak, disk_bytes());
+  }
+  EXPECT_TRUE(compacted.get().ok());
+  EXPECT_LT(peak - before, 4U << 20);
 }
 
 TEST_F(RocksdbEngineTest, NonBlockingReadUsesTheKernelsCacheButNotTheDisk) {
