@@ -40,6 +40,7 @@ class QueueMeter {
   }
 
   core::QueueCounts counts() const { return counts_; }
+  size_t bytes_max() const { return bytes_max_; }
   bool is_full() const { return exceeds(bytes_max_); }
   /// Returns whether writes arrive faster than the engine stores them.
   bool is_filling() const { return exceeds(bytes_max_ / 8); }

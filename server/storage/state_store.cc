@@ -437,7 +437,9 @@ StoreStatus StateStore::enqueue_write(const KeyRef& key, GroupedWrite* write) {
 
 /// Dirty pages cannot be evicted, so they get only a part of the page cache.
 size_t StateStore::dirty_bytes_max() const {
-  return std::clamp<size_t>(page_cache_->capacity() / 3, size_t{1} << 20, size_t{64} << 20);
+  // Like the queue, the records must still fit on a disk that has become full.
+  return std::min(std::clamp<size_t>(page_cache_->capacity() / 3, 1 << 20, 64 << 20),
+                  queue_.bytes_max());
 }
 
 void StateStore::write_back(DirtyRecords::Records records) {

@@ -39,7 +39,10 @@ void DiskSpace::compact(Done done) {
 
 void DiskSpace::check_free_space() {
   std::error_code unknown;  // The sizes are then the largest numbers.
-  const auto disk = std::filesystem::space(context_.config->dir, unknown);
+  auto disk = std::filesystem::space(context_.config->dir, unknown);
+  // The queue of a slow follower can outgrow its limit, because the majority does not wait for it.
+  disk.available -=
+      std::min<uint64_t>(disk.available, context_.shared.sessions.storage_queue_bytes);
   const uint64_t reserve = config::disk_reserve(*context_.config, disk.capacity, engine_bytes_);
   context_.shared.disk_reserve_bytes = reserve;
   // The margin and the delay keep the engine's temporary files from switching writes on and off.
