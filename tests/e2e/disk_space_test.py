@@ -186,8 +186,8 @@ class DiskSpaceTest(unittest.TestCase):
     def test_keys_that_a_full_node_has_missed_are_reaped(self):
         self.start("rocksdb", [48, None, None])
         client = self.clients[1]
-        while "stores only deletions" not in self.cluster.nodes[0].log():
-            self.fill(2000)
+        send(client, [("SET", f"key:{number}", value_of(f"{number}0")) for number in range(2500)])
+        wait_until(lambda: "stores only deletions" in self.cluster.nodes[0].log(), 60, "the node runs out of room")
         send(client, [("SET", f"brief:{number}", value_of(f"{number}0"), "PX", 500) for number in range(2000)])
         for one in self.clients:
             one.config_set("tombstone-grace-ms", 2000)
