@@ -330,7 +330,11 @@ class RocksdbEngine : public Engine {
     for (const std::string& last : compaction_steps()) {
       const rocksdb::Slice begin(first);
       const rocksdb::Slice end(last);
-      status = status.ok() ? db_->CompactRange(options, &begin, &end) : status;
+      if (status.ok()) {
+        // The next write waits for this call to end before it can reopen the database.
+        status = needs_reopen_ ? rocksdb::Status::IOError("a write has failed")
+                               : db_->CompactRange(options, &begin, &end);
+      }
       first = last + '\0';
     }
     return to_status(status);

@@ -39,11 +39,7 @@ bool Forwarder::Request::is_in_doubt() const {
 
 void Forwarder::Request::abandon_attempt() {
   message.is_in_doubt = message.is_in_doubt || sent_by;
-  if (sent_by) {
-    begun_in = sent_by.term;
-    abandoned_attempt = message.attempt;
-    late_reply = nullptr;
-  }
+  begun_in = sent_by ? sent_by.term : begun_in;
   sent_by = {};
 }
 
@@ -124,6 +120,7 @@ void Forwarder::send(uint16_t group, Queue& queue, Request& request,
   message.leader = route.leader;
   message.finished_below = queue.begin()->first;
   ++message.attempt;
+  request.late_reply = nullptr;
   request.sent_by = route;
   request.poll_at_us = now.mono_us + status_poll_us(core_);
   request.is_poll_unanswered = request.awaits_predecessor = false;
@@ -185,7 +182,7 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
   // A reply to an earlier attempt cannot end the request. An attempt that wrote nothing is not
   // logged, so the latest attempt may execute again with a different result.
   if (reply.attempt != request.message.attempt) {
-    if (reply.attempt == request.abandoned_attempt && reply.status == Status::kDone) {
+    if (reply.attempt + 1 == request.message.attempt && reply.status == Status::kDone) {
       request.late_reply = std::make_unique<ExecuteReply>(reply);
     }
     return;

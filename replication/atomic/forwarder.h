@@ -85,9 +85,8 @@ class Forwarder {
     uint64_t poll_at_us = 0;
     Term begun_in = 0;  // The latest term in which an abandoned attempt may have begun, or 0.
     AttemptStart latest_attempt = {};
-    /// The last abandoned attempt that may have been executed, and its reply if that came after
-    /// all. The next leader cannot repeat a reply that was too large for the log.
-    uint32_t abandoned_attempt = 0;
+    /// The reply to the previous attempt, if it came after all. The next leader cannot repeat a
+    /// reply that was too large for the log.
     std::unique_ptr<ExecuteReply> late_reply = nullptr;
     bool is_poll_unanswered = false;
     /// True if the leader rejected the request because the one that must precede it had not

@@ -477,9 +477,12 @@ void Reaper::take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply)
   for (size_t i = 0; i < batch.items.size(); ++i) {
     Item& item = batch.items[i];
     const auto vote = static_cast<Vote>(reply.agreed[i]);
-    item.is_agreed = item.is_agreed && (vote == Vote::kStored || vote == Vote::kAbsent);
     if (vote == Vote::kAbsent) {
+      // A majority must hold the tombstone, so that a replica that bootstraps meanwhile copies it.
+      item.is_agreed &= 2 * ++item.absences < core_.topology.owners(batch.partition).size();
       batch.absent[from].push_back(i);
+    } else {
+      item.is_agreed &= vote == Vote::kStored;
     }
   }
   batch.in_use.insert(std::ranges::upper_bound(batch.in_use, reply.actor), reply.actor);

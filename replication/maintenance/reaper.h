@@ -63,6 +63,7 @@ class Reaper {
     Stamp highest = 0;  // The highest timestamp in the key's state.
     bool is_drop = false;
     bool is_agreed = true;
+    size_t absences = 0;
     uint64_t bytes = 0;  // The size of the key's values.
   };
   /// The state of a tombstone cleanup round in progress.

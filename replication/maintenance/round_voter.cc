@@ -108,10 +108,11 @@ bool RoundVoter::may_vote(NodeId from, const RoundCall& call) const {
 }
 
 /// Repeats the checks of prepare() after the request has waited. The replica must have lost
-/// nothing.
+/// nothing, and must not have voted for a later round, such as one of another coordinator.
 bool RoundVoter::may_still_vote(const Task& task) const {
-  return may_vote(task.from, task.call) &&
-         core_.replicas.at(task.call.partition).actor == task.actor;
+  const core::LocalReplica& replica = core_.replicas.at(task.call.partition);
+  return may_vote(task.from, task.call) && replica.actor == task.actor &&
+         task.call.round > replica.mark.clean;
 }
 
 bool RoundVoter::is_owner_of(NodeId node, uint16_t partition) const {
@@ -174,7 +175,9 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
 
 void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
   core::LocalReplica& replica = core_.replicas.at(call.partition);
-  if (!is_owner_of(from, call.partition)) {
+  // A delayed kConfirm must not commit a round that a change of configuration has ended.
+  if (call.part == RoundStep::kConfirm ? !may_vote(from, call)
+                                       : !is_owner_of(from, call.partition)) {
     return answer(from, call, RoundStatus::kNotNow, now);
   }
   core_.round_marks.observe_commit(call.partition, call.round);

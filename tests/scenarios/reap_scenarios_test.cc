@@ -3,7 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -231,6 +233,50 @@ TEST(ReapScenarios, ATombstoneStaysIfItsValueReachesAReplicaThatVotedWithoutIt) 
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_EQ(held(world.peer(id), key), tombstone(world)) << "at node " << id;
   }
+}
+
+TEST(ReapScenarios, ATombstoneStaysIfMostReplicasHaveMissedIt) {
+  World world(1, /*nodes=*/3);
+  world.peer(1).hold(world.key(1), tombstone(world), world.now);
+  world.peer(2).shard().set_deleting_only(true);
+  world.peer(3).shard().set_deleting_only(true);
+  reap(world);
+  EXPECT_TRUE(has(world.peer(1), world.key(1)));
+}
+
+TEST(ReapScenarios, AVoteThatALaterRoundHasOvertakenIsRefused) {
+  World world(1, /*nodes=*/3);
+  const KeyRef key = world.key(1);
+  hold_everywhere(world, key, tombstone(world));
+  std::optional<RoundCall> first;
+  std::vector<ReapItem> items;
+  world.drops = [&](NodeId, NodeId to, const Message& message) {
+    const auto* call = std::get_if<RoundCall>(&message);
+    if (call != nullptr && to == 3 && !first) {
+      first = *call;
+      items = {{key, call->items.front().digest, true}};
+    }
+    return call != nullptr && to == 3;
+  };
+  reap(world);
+  ASSERT_TRUE(first);
+  first->items = items;
+  RoundCall second = *first;
+  second.items = {};
+  ++second.id;
+  ++second.round;
+  std::map<MessageId, RoundStatus> votes;
+  world.observe = [&](NodeId, const Message& message) {
+    if (const auto* reply = std::get_if<RoundReply>(&message); reply != nullptr) {
+      votes[reply->id] = reply->status;
+    }
+  };
+  world.pending_loads_of_100 = 100;
+  world.peer(3).shard().receive(1, *first, world.now);
+  world.peer(3).shard().receive(2, second, world.now);
+  world.settle();
+  EXPECT_EQ(votes.at(second.id), RoundStatus::kOk);
+  EXPECT_EQ(votes.at(first->id), RoundStatus::kNotNow);
 }
 
 TEST(ReapScenarios, HintsForAReplicaWithoutRoomDoNotBlockReapingForGood) {
