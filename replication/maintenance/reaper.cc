@@ -1,7 +1,6 @@
 #include "replication/maintenance/reaper.h"
 
 #include <algorithm>
-#include <ranges>
 
 #include "replication/base/assert.h"
 #include "replication/base/timing.h"
@@ -514,8 +513,11 @@ void Reaper::phase_done(ActiveRound& batch, Now now) {
     }
     case Phase::kBlockingHints:
       if (!batch.absent.empty()) {
-        const auto nodes = std::views::keys(batch.absent);
-        return call(batch, Phase::kConfirming, std::vector(nodes.begin(), nodes.end()), now);
+        std::vector<NodeId> nodes;
+        for (const auto& [node, indexes] : batch.absent) {
+          nodes.push_back(node);
+        }
+        return call(batch, Phase::kConfirming, nodes, now);
       }
       [[fallthrough]];
     case Phase::kConfirming: {
