@@ -37,6 +37,12 @@ def used_mib(node):
     return int(subprocess.run(["du", "-sm", node.data], capture_output=True, check=False).stdout.split()[0])
 
 
+def leave_free(node, mib):
+    disk = os.statvfs(node.data)
+    with open(node.data / "ballast", "wb") as file:
+        os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - mib * MIB)
+
+
 class DiskSpaceTest(unittest.TestCase):
     def start(self, engine, disks_mib):
         """Starts a node for each size, where None stands for the machine's own disk."""
@@ -151,9 +157,7 @@ class DiskSpaceTest(unittest.TestCase):
                 send(client, [("HSET", "hash", number, value_of(str(number))[:200]) for number in range(10_000)])
                 send(client, [("XADD", "jobs", "1-1", "f", "v"), ("XGROUP", "CREATE", "jobs", "workers", 0)])
                 self.ctl("compact")
-                disk = os.statvfs(node.data)
-                with open(node.data / "ballast", "wb") as file:
-                    os.posix_fallocate(file.fileno(), 0, disk.f_bavail * disk.f_frsize - 3 * MIB)
+                leave_free(node, 3)
                 wait_until(lambda: self.statuses() == ["full"], 30, "the node notices")
                 self.assertEqual(client.hdel("hash", *range(0, 10_000, 50)), 200)
                 self.assertEqual(client.hlen("hash"), 9800)
@@ -186,7 +190,7 @@ class DiskSpaceTest(unittest.TestCase):
     def test_keys_that_a_full_node_has_missed_are_reaped(self):
         self.start("rocksdb", [48, None, None])
         client = self.clients[1]
-        send(client, [("SET", f"key:{number}", value_of(f"{number}0")) for number in range(2500)])
+        leave_free(self.cluster.nodes[0], 3)  # With a disk full of keys, it could return and miss nothing.
         wait_until(lambda: "stores only deletions" in self.cluster.nodes[0].log(), 60, "the node runs out of room")
         send(client, [("SET", f"brief:{number}", value_of(f"{number}0"), "PX", 500) for number in range(2000)])
         for one in self.clients:
