@@ -189,8 +189,16 @@ class DiskSpaceTest(unittest.TestCase):
 
     def test_keys_that_a_full_node_has_missed_are_reaped(self):
         self.start("rocksdb", [48, None, None])
+        send(self.clients[1], [("SET", f"key:{number}", value_of(f"{number}0")) for number in range(2500)])
+        self.check_reaping_beside_a_full_node()
+
+    def test_keys_are_reaped_while_other_files_fill_a_disk(self):
+        self.start("rocksdb", [48, None, None])
+        leave_free(self.cluster.nodes[0], 3)
+        self.check_reaping_beside_a_full_node()
+
+    def check_reaping_beside_a_full_node(self):
         client = self.clients[1]
-        leave_free(self.cluster.nodes[0], 3)  # With a disk full of keys, it could return and miss nothing.
         wait_until(lambda: "stores only deletions" in self.cluster.nodes[0].log(), 60, "the node runs out of room")
         send(client, [("SET", f"brief:{number}", value_of(f"{number}0"), "PX", 500) for number in range(2000)])
         for one in self.clients:
