@@ -331,7 +331,7 @@ class RocksdbEngine : public Engine {
       const rocksdb::Slice begin(first);
       const rocksdb::Slice end(last);
       if (status.ok()) {
-        // The next write waits for this call to end before it can reopen the database.
+        // Stop after a failed write, because the database cannot be reopened during this call.
         status = needs_reopen_ ? rocksdb::Status::IOError("a write has failed")
                                : db_->CompactRange(options, &begin, &end);
       }

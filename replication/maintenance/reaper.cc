@@ -263,7 +263,7 @@ void Reaper::take_page(ActiveRound& batch, const core::ScannedPage& page, Now no
   if (!page.ok || (page.entries.empty() && !page.is_last) || !is_round_current(batch)) {
     return give_up(batch, core_.self);
   }
-  // Every replica must store a counter before it is folded.
+  // Shrinking a counter (see CounterFolder) requires every replica to store its latest state.
   const bool may_fold =
       std::ranges::none_of(core_.topology.owners(batch.partition),
                            [this](NodeId node) { return core_.topology.refuses_writes(node); });

@@ -83,7 +83,7 @@ class Reaper {
     std::vector<CounterFolder::Candidate> folds;
     uint64_t shared_ms = 0;  // When the sharing of `folds` began.
     std::vector<ActorId> in_use;
-    /// The indexes of the items for which each replica voted Vote::kAbsent.
+    /// For each replica with a full disk, the indexes in `items` of the keys that it lacks.
     std::map<NodeId, std::vector<size_t>> absent;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
     uint64_t request = 0;         // The id of the outstanding request, or 0.

@@ -142,7 +142,7 @@ class Shard {
   void set_departing(std::vector<NodeId> members) {
     core_.topology.set_departing(std::move(members));
   }
-  /// Sets the members whose disks take no writes. They coordinate no tombstone cleanup.
+  /// Sets the members with full or failing disks. Other replicas then lead tombstone cleanup.
   void set_refusing(std::vector<NodeId> members) {
     core_.topology.set_refusing(std::move(members));
   }

@@ -437,7 +437,7 @@ StoreStatus StateStore::enqueue_write(const KeyRef& key, GroupedWrite* write) {
 
 /// Dirty pages cannot be evicted, so they get only a part of the page cache.
 size_t StateStore::dirty_bytes_max() const {
-  // Like the queue, the records must still fit on a disk that has become full.
+  // These records are written even if the disk fills up first, so they must fit into its reserve.
   return std::min(std::clamp<size_t>(page_cache_->capacity() / 3, 1 << 20, 64 << 20),
                   queue_.bytes_max());
 }

@@ -54,7 +54,7 @@ class MoveDriver {
   /// The time at which to send a report on partition moves that the rate limit has delayed.
   uint64_t progress_due_us_ = Liveness::kNever;
   Progress progress_;
-  /// Caches has_groups_to_merge(), which examines every partition, for one generation and epoch.
+  /// has_groups_to_merge() is slow, so its result is kept until the configuration changes.
   mutable std::pair<uint32_t, uint64_t> examined_version_;
   mutable bool has_groups_to_merge_ = false;
 };

@@ -40,7 +40,7 @@ void DiskSpace::compact(Done done) {
 void DiskSpace::check_free_space() {
   std::error_code unknown;  // The sizes are then the largest numbers.
   auto disk = std::filesystem::space(context_.config->dir, unknown);
-  // The queue of a slow follower can outgrow its limit, because the majority does not wait for it.
+  // Queued writes count as used space. A slow replica can queue many, since no client waits for it.
   disk.available -=
       std::min<uint64_t>(disk.available, context_.shared.sessions.storage_queue_bytes);
   const uint64_t reserve = config::disk_reserve(*context_.config, disk.capacity, engine_bytes_);

@@ -336,7 +336,7 @@ void SimNode::delete_only(uint64_t length_us) {
   }
 }
 
-/// Nodes hear of a full disk at different times, so a partition may have two reapers.
+/// Nodes hear of a full disk at different times, so two may remove tombstones at once.
 void SimNode::hear_of_refusal(const std::vector<NodeId>& members) {
   later(cluster_.prng(RandomPurpose::kFaults).below(500'000), [this, members] {
     for (uint8_t shard = 0; is_ready() && shard < shard_count_; ++shard) {
