@@ -535,6 +535,9 @@ void RequestRouter::on_log_undecided(CoordinatedOp& op, Now now) {
                                 std::min<size_t>(core_.topology.replicas_up(partition), needed - 1),
                                 now);
   }
+  if (core_.storage.is_deleting_only && is_read(op.kind)) {
+    return leave(op, now);
+  }
   core_.storage.accepts_writes() ? delay(op, now) : on_due(op, now);
 }
 

@@ -185,6 +185,7 @@ class BackupTakingTest(unittest.TestCase):
 
         wait_until(lambda: "healthy" in ctl("status"), 60, "the ring is settled")
         self.assertIn("is complete", ctl("backup", "--partial", "whole"))
+        self.assertIn("choose another name", ctl("backup", "partial"))
         for node in cluster.nodes[4:]:
             node.kill()  # If they were only cut off, they could still acknowledge a DPUT.
         for node in cluster.nodes[:4]:

@@ -232,6 +232,13 @@
   X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
   X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
   X(absence_not_confirmed, "a key is reaped although a replica received it after its vote")        \
+  X(full_replica_keeps_entries, "a replica without room keeps the entries that it cannot apply")   \
+  X(full_replica_keeps_log, "a replica without room never erases its stored log")                  \
+  X(full_replica_verifies_reads, "a replica without room waits for a check that it cannot finish") \
+  X(outdated_late_reply_used, "a late reply is used although a later attempt may have executed")   \
+  X(outdated_confirmation, "a confirmation from an earlier configuration commits its round")       \
+  X(fold_beside_full_replica, "a counter that a replica cannot store blocks reaping")              \
+  X(dirty_beyond_reserve, "dirty records may outgrow the disk reserve")                            \
   X(logged_key_reaped, "a key is reaped while a log entry for it remains")                         \
   X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
   X(request_in_doubt_falls_back, "a request falls back after it may have been executed")           \

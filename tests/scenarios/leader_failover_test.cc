@@ -115,6 +115,40 @@ TEST_F(Failover, LateReplyOfTheOldLeaderReplacesOneThatTheLogOmits) {
   EXPECT_EQ(read(3), "3");
 }
 
+TEST_F(Failover, LateReplyIsNotUsedOnceAnotherAttemptMayHaveExecuted) {
+  using Status = ExecuteReply::Status;
+  ExecuteRequest sent;
+  LeaderMessage envelope;
+  world_.drops = [&](NodeId, NodeId, const Message& message) {
+    const auto* request = leader_body<ExecuteRequest>(message);
+    if (request != nullptr) {
+      sent = *request;
+      envelope = std::get<LeaderMessage>(message);
+    }
+    return request != nullptr;
+  };
+  const auto answer = [&](uint32_t attempt, Status status) {
+    ExecuteReply reply;
+    reply.requester = 4;
+    reply.id = sent.id;
+    reply.attempt = attempt;
+    reply.status = status;
+    reply.outcome = status == Status::kDone ? std::make_shared<Outcome>() : nullptr;
+    const LeaderMessageBody body = reply;
+    envelope.body = &body;
+    shard(4).receive(1, envelope, world_.now);
+  };
+  const ClientToken token = submit(4, increment());
+  for (uint32_t attempt = 1; attempt <= 3; ++attempt) {
+    ASSERT_TRUE(run_until([&] { return sent.attempt == attempt; }));
+    if (attempt == 2) {
+      answer(1, Status::kDone);
+    }
+    answer(attempt, attempt < 3 ? Status::kDeposed : Status::kUnknown);
+  }
+  EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
 TEST_F(Failover, RequestInDoubtDoesNotFallBack) {
   configure_quorum({.sloppy = SloppyQuorum::kYes});
   const ClientToken token = replicate_without_commit(set_field("a", "1"));

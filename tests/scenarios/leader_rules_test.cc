@@ -75,6 +75,59 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   EXPECT_EQ(read(3), "1");
 }
 
+/// Node 3 has acknowledged a write, and has run out of room before it could apply it.
+class LogWithoutRoom : public LeaderRules {
+ protected:
+  LogWithoutRoom() {
+    run(1, modify(Modification::kAppend, value_));
+    EXPECT_TRUE(stored(3).never_written());
+    EXPECT_TRUE(holds_value(3));
+    shard(3).set_deleting_only(true);
+    pass_ms(2000);
+  }
+  bool holds_value(NodeId node) {
+    return std::ranges::any_of(world_.peer(node).engine(), [this](const auto& record) {
+      return record.second.find(value_) != std::string::npos;
+    });
+  }
+  void expect_prompt_reads() {
+    const uint64_t began_us = world_.now.mono_us;
+    EXPECT_EQ(read(3), value_);
+    EXPECT_LT(world_.now.mono_us - began_us, 100'000U);
+  }
+
+  const std::string value_ = "a value that takes space";
+};
+
+TEST_F(LogWithoutRoom, ReturnsItsSpaceAndLeavesReadsToTheOthers) {
+  EXPECT_FALSE(holds_value(3));
+  expect_prompt_reads();
+  world_.restart(3);
+  configure_quorum({.read = 1, .write = 3});
+  shard(3).set_deleting_only(true);
+  expect_prompt_reads();
+  take_down(3);
+  EXPECT_NE(await(submit(3, get())).code, OutcomeCode::kOk);
+  heal();
+  shard(3).set_deleting_only(false);
+  pass_ms(10'000);
+  EXPECT_TRUE(holds_value(3));
+}
+
+TEST_F(LogWithoutRoom, DoesNotBlockReaping) {
+  core::ShardConfig config;
+  config.tombstone_grace_ms = 1;
+  configure(config);
+  run(1, modify(Modification::kDelete));
+  pass_ms(2000);
+  shard(1).start_reaping(world_.now);
+  pass_ms(100);
+  EXPECT_EQ(shard(1).metrics().reaped_keys, 1U);
+  world_.restart(3);
+  pass_ms(10'000);
+  EXPECT_EQ(read(3), "nil");
+}
+
 TEST_F(LeaderRules, ReplicaCutOffFromANewerLeaderDoesNotReadPastItsEntries) {
   world_.drops = [](NodeId, NodeId to, const Message& message) {
     return to == 3 && !carries_entries(message);

@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "replication/causal/counter.h"
 #include "replication/causal/write.h"
 #include "replication/ring/slot.h"
 #include "tests/scenarios/reaping.h"
@@ -233,6 +234,46 @@ TEST(ReapScenarios, ATombstoneStaysIfItsValueReachesAReplicaThatVotedWithoutIt) 
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_EQ(held(world.peer(id), key), tombstone(world)) << "at node " << id;
   }
+}
+
+TEST(ReapScenarios, AConfirmationFromAnEarlierConfigurationCommitsNothing) {
+  World world(1, /*nodes=*/3);
+  take_room(world, 3);
+  world.peer(1).hold(world.key(1), tombstone(world), world.now);
+  world.peer(2).hold(world.key(1), tombstone(world), world.now);
+  std::optional<RoundCall> delayed;
+  world.drops = [&](NodeId, NodeId, const Message& message) {
+    const auto* call = std::get_if<RoundCall>(&message);
+    if (call != nullptr && call->part == RoundStep::kConfirm) {
+      delayed = *call;
+      delayed->items = {};
+    }
+    return delayed.has_value();
+  };
+  reap(world);
+  ASSERT_TRUE(delayed);
+  world.cluster_config.epochs.assign(kPartitions, ++world.cluster_config.epoch);
+  world.install_config(world.peer(3));
+  world.peer(3).shard().receive(1, *delayed, world.now);
+  world.settle();
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).mark.round, 0U);
+}
+
+TEST(ReapScenarios, ACounterThatAReplicaHasNoRoomForDoesNotBlockReaping) {
+  World world(1, /*nodes=*/3);
+  take_room(world, 3);
+  State counter;
+  for (ActorId actor = 20; actor < 40; ++actor) {
+    const Dot write{stamp_at_ms(kLongAgoMs), actor};
+    string_counter(counter).increment(write, ExactSum(1), {}, kLongAgoMs).apply_as(write, &counter);
+  }
+  ASSERT_TRUE(needs_folding(counter));
+  for (NodeId id = 1; id <= 2; ++id) {
+    world.peer(id).hold(world.key(1), counter, world.now);
+    world.peer(id).hold(world.key(2), tombstone(world), world.now);
+  }
+  reap(world);
+  EXPECT_FALSE(has(world.peer(1), world.key(2)));
 }
 
 TEST(ReapScenarios, ATombstoneStaysIfMostReplicasHaveMissedIt) {

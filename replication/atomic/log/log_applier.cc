@@ -41,6 +41,9 @@ bool LogApplier::is_applied(LogIndex index) const {
 }
 
 bool LogApplier::is_backlogged() const {
+  if (context_.core.storage.is_deleting_only && applied_ < items_.size()) {
+    return true;
+  }
   if (items_.size() <= kLogBacklogMax) {
     return false;
   }

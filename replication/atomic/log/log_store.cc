@@ -158,7 +158,7 @@ void LogStore::complete(LogRecord record, bool ok) {
   while (durable_count_ < entries_.size() && entries_[durable_count_].is_durable) {
     ++durable_count_;
   }
-  if (is_header_newest_ && is_idle() && context_.core.storage.accepts_writes()) {
+  if (is_header_newest_ && is_idle() && context_.core.storage.accepts_deletions()) {
     for (const uint32_t slot : std::exchange(free_slots_, {})) {
       erase(slot);
     }

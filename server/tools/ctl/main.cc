@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "protocol/resp/ascii.h"
 #include "replication/base/result.h"
 #include "server/tools/client/endpoint.h"
 #include "server/tools/ctl/commands.h"
@@ -445,7 +446,11 @@ class CommandLine {
     CLI::App* backup = add_remote(
         "backup", "Back up the cluster to its nodes' backup-dir.",
         [this](NodeClient& node) { return run_backup(node, out_, name_, may_be_partial_); });
-    backup->add_option("NAME", name_, "A name, which exempts it from backup-keep.");
+    backup->add_option("NAME", name_, "A name, which exempts it from backup-keep.")
+        ->check([](const std::string& name) -> std::string {
+          const bool is_option = resp::equals_ignoring_case(name, "partial");
+          return is_option ? "choose another name, or use --partial to allow a partial backup" : "";
+        });
     backup->add_flag("--partial", may_be_partial_, "Do without the writes of unreachable nodes.");
 
     CLI::App* verify = add("verify", "Check that a backup is complete and undamaged.",

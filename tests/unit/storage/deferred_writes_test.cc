@@ -46,6 +46,7 @@ class DeferredWritesTest : public testing::Test {
   const std::string applied_ = std::string(1000, 'a');
   const KeyRef key_ = record::make_key("key", kTestPartitions);
   const KeyRef log_key_ = KeyRef::log_record(key_.partition, kTestPartitions, 0);
+  std::atomic<size_t> queued_bytes_ = 0;
   SlowEngine engine_;
   WakeCounter wakes_;
   RecordingClient client_;
@@ -82,6 +83,17 @@ TEST_F(DeferredWritesTest, AnIdleStoreTakesACheckpoint) {
     store_.age_deferred_writes();
   }
   expect_one_batch(2);
+}
+
+TEST_F(DeferredWritesTest, DoNotOutgrowTheQueueThatFitsIntoTheDiskReserve) {
+  store_.queue().share(queued_bytes_, 64 << 10);
+  for (size_t number = 1; number < 100; ++number) {
+    const std::string name = std::to_string(number);
+    const KeyRef key = record::make_key(name, kTestPartitions);
+    write(key, record_of(key, applied_, 1), kApply + number);
+  }
+  store_.flush();
+  EXPECT_FALSE(store_.has_deferred_writes());
 }
 
 TEST_F(DeferredWritesTest, APlainWriteIsNotOvertakenByTheCheckpoint) {
