@@ -1,11 +1,13 @@
 """Tests that deleting keys rescues full disks, and that deleted keys cost nothing later."""
 
 import concurrent.futures
+import functools
 import hashlib
 import itertools
 import os
 import subprocess
 import tempfile
+import threading
 import unittest
 
 import redis
@@ -44,11 +46,11 @@ def leave_free(node, mib):
 
 
 class DiskSpaceTest(unittest.TestCase):
-    def start(self, engine, disks_mib):
+    def start(self, engine, disks_mib, **directives):
         """Starts a node for each size, where None stands for the machine's own disk."""
         if any(disks_mib) and not may_mount():
             self.skipTest("mounting a small file system takes root")
-        self.cluster = Cluster(len(disks_mib), {**DIRECTIVES, "storage-engine": engine,
+        self.cluster = Cluster(len(disks_mib), {**DIRECTIVES, **directives, "storage-engine": engine,
                                                 "backup-dir": self.enterContext(tempfile.TemporaryDirectory())})
         self.addCleanup(self.cluster.destroy)
         for node, size in zip(self.cluster.nodes, disks_mib):
@@ -186,6 +188,38 @@ class DiskSpaceTest(unittest.TestCase):
         wait_until(lambda: [reply[1] for reply in send(client, [("DGET", key, "LOCAL") for key in kept])]
                    == [[value_of(key)] for key in kept], 60, "the node catches up")
         self.assertNotIn("rejecting writes", self.cluster.nodes[0].log())
+
+    def test_a_node_that_returns_under_load_does_not_overrun_its_reserve(self):
+        self.start("rocksdb", [56, None, None], workers=1)
+        node = self.cluster.nodes[0]
+        ballasts = [node.data / f"ballast-{number}" for number in range(2)]
+        for ballast in ballasts:
+            ballast.write_bytes(bytes(14 * MIB))
+
+        def write():
+            value = value_of("0")
+            while not is_done.is_set():  # Without a pause, the leaders keep many entries in their logs.
+                send(self.clients[1], [("SET", f"key:{next(self.names)}", value, "EX", 600) for _ in range(200)])
+
+        def is_full(times):
+            has_stopped = node.log().count("stores only deletions") >= times
+            queued = self.clients[0].info("memory")["mem_storage_queue"]
+            self.assertLess(queued, 11 * MIB, "the queued writes exceed the reserve")
+            return has_stopped and queued < MIB
+        is_done = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                for times in range(1, len(ballasts) + 2):
+                    wait_until(functools.partial(is_full, times), 60, "the node runs out of room")
+                    if ballasts:
+                        ballasts.pop().unlink()
+            finally:
+                is_done.set()
+            writer.result()
+        self.clients[1].flushall()
+        self.wait_for_room()
+        self.assertNotIn("rejecting writes", node.log())
 
     def test_keys_that_a_full_node_has_missed_are_reaped(self):
         self.start("rocksdb", [48, None, None])

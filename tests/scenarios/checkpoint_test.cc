@@ -31,6 +31,25 @@ TEST_F(Checkpoints, EntriesAreKeptAndRedoneAfterARestart) {
   EXPECT_EQ(run(2, increment()).integer, 21);
 }
 
+TEST_F(Checkpoints, AFullStorageQueueGetsOneAppliedEntryAtATime) {
+  world_.peer(3).is_queue_full = true;
+  stall_everywhere_and_count_to(20);
+  EXPECT_EQ(shown(stored(3)), "1");
+  EXPECT_GT(world_.peer(3).checkpoint_requests, 0U);
+  EXPECT_EQ(read(3), "20");
+  world_.peer(3).is_queue_full = false;
+  pass_ms(1000);
+  EXPECT_EQ(shown(stored(3)), "20");
+}
+
+TEST_F(Checkpoints, AFullStorageQueueGetsOneLogRecordAtATime) {
+  run(1, increment());
+  pass_ms(1000);
+  world_.peer(3).is_queue_full = world_.peer(3).stalls_log = true;
+  stall_everywhere_and_count_to(20);
+  EXPECT_EQ(world_.peer(3).stalled_log_writes, 1U);
+}
+
 TEST_F(Checkpoints, AGapStaysOpenWhileSkippedEntriesAreNotDurable) {
   world_.peer(3).stalls_checkpoints = true;
   run(1, increment());

@@ -394,7 +394,7 @@ void GroupLog::apply(Now now) {
                  "An entry is committed first, then applied, and then made durable.");
   // A new leader inherits the decisions in the log, and has to confirm each of them again.
   constexpr size_t kDecisionsMax = 512;
-  if (applier_.size() >= kTailEntriesMax / 2 ||
+  if (applier_.size() >= kTailEntriesMax / 2 || applier_.waits_for_disk() ||
       (applier_.size() > 0 && applier_.oldest().term < promise_.term) ||
       transactions_.decisions().size() > kDecisionsMax) {
     checkpoint_through(applied());

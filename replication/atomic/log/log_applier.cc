@@ -56,6 +56,10 @@ bool LogApplier::is_backlogged() const {
          items_.size() > 2 * kTailEntriesMax || bytes_ - items_.front().bytes > 4 * kTailBytesMax;
 }
 
+bool LogApplier::waits_for_disk() const {
+  return started_ < items_.size() && !stores_.empty() && context_.core.ports.is_disk_behind();
+}
+
 std::optional<LogIndex> LogApplier::index_at(size_t offset) const {
   return offset < items_.size() ? std::optional(items_[offset].entry->position.index)
                                 : std::nullopt;
@@ -65,7 +69,7 @@ void LogApplier::run(NodeId leader, Now now) {
   leader_ = leader;
   const core::ShardCore& core = context_.core;
   while (started_ < items_.size() && !is_loading_ && now.mono_us >= retry_at_us_ &&
-         core.storage.accepts_writes() && !must_wait(items_[started_])) {
+         core.storage.accepts_writes() && !must_wait(items_[started_]) && !waits_for_disk()) {
     load_next(now);
   }
   for (; applied_ > 0 && items_.front().pending_stores == 0; --applied_, --started_) {

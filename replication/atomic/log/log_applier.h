@@ -79,6 +79,9 @@ class LogApplier {
   bool is_applied(LogIndex index) const;
   /// Returns true if so many entries are waiting that the replica should skip some.
   bool is_backlogged() const;
+  /// Returns true if further entries must wait for room in the storage queue, or for the writes of
+  /// the earlier ones to finish. The latter keeps other writers from starving the log.
+  bool waits_for_disk() const;
   size_t size() const { return items_.size(); }
   /// Returns true while keys are being loaded or updated, in the background or in slices.
   bool is_waiting() const {

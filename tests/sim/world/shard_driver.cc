@@ -579,6 +579,12 @@ void SimShardDriver::checkpoint() {
   node_.checkpoint(index_);
 }
 
+/// In a quarter of the runs, other shards keep the storage queue full for half of the time.
+bool SimShardDriver::is_disk_behind() {
+  constexpr uint64_t kPhaseUs = 700'000;
+  return cluster_.plan().seed % 4 == 3 && cluster_.queue().now_us() / kPhaseUs % 2 == 1;
+}
+
 bool SimShardDriver::is_storing(const KeyRef& key) {
   node_.write_back(disk_index_of(key));
   return !node_.disk().at(disk_index_of(key)).pending.empty();

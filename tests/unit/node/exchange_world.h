@@ -73,6 +73,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     if (key.hint_for == kLogRecords && !record.empty()) {
       log_durability = durability;
       if (stalls_log) {
+        ++stalled_log_writes;
         return StoreStatus::kPending;
       }
     }
@@ -92,6 +93,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
   void checkpoint() override { ++checkpoint_requests; }
+  bool is_disk_behind() override { return is_queue_full; }
   /// Simulates a full disk. Keys that were changed only in memory revert to their stored records.
   void fail_checkpoint();
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
@@ -139,6 +141,8 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   bool stalls_checkpoints = false;  // applied entries are visible, but a restart undoes them
   std::map<std::string, std::string> checkpointed;  // the records that a restart goes back to
   uint64_t checkpoint_requests = 0;
+  uint64_t stalled_log_writes = 0;
+  bool is_queue_full = false;
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
   bool stalls_page_work = false;
