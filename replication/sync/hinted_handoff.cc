@@ -189,9 +189,6 @@ class HintedHandoff::Page final : public Transfer {
       delivery->rejected_round = ack.round;
     } else if (ack.status == AckStatus::kStored || ack.status == AckStatus::kBootstrapping) {
       --delivery->acks_missing;
-    } else if (ack.status == AckStatus::kFailed && lane_.backoff_us == kBackoffMaxUs &&
-               delivery->destination == Destination::kToTarget) {
-      policy_.refusing_until_us_[peer_] = now_.mono_us + 6 * kBackoffMaxUs;
     }
     if (delivery->is_answered()) {
       forget(delivery->id);
@@ -309,7 +306,7 @@ HintedHandoff::Destination HintedHandoff::destination_of(NodeId target, uint16_t
   if (!core_.topology.cluster().holds(partition, target)) {
     return all_up(core_.topology.holders(partition)) ? Destination::kToHolders : Destination::kNone;
   }
-  if (core_.topology.is_up(target) && !is_refusing(target, now)) {
+  if (core_.topology.is_up(target) && !core_.topology.refuses_writes(target)) {
     return Destination::kToTarget;
   }
   return is_old(target, core_.hints.oldest_ms(target), now) ? Destination::kExpiring
@@ -331,17 +328,12 @@ HintedHandoff::Destination HintedHandoff::destination_in_any_layer(NodeId target
 }
 
 /// Returns whether a hint should go to the other replicas instead of waiting for its target. That
-/// is always the case if this node is leaving or being drained.
+/// is always the case if this node is leaving or being drained, or the target refuses writes. Its
+/// hints would block reaping, which may be what frees its disk.
 bool HintedHandoff::is_old(NodeId target, uint64_t since_ms, Now now) const {
   const bool is_late = since_ms + core_.config.hint_ttl_ms < now.cluster_ms && core_.knows_time;
-  return core_.topology.is_leaving() || core_.yields || is_late || is_refusing(target, now);
-}
-
-/// Returns whether the target has long been unable to store its hints. They would block reaping,
-/// which may be what frees its disk.
-bool HintedHandoff::is_refusing(NodeId target, Now now) const {
-  const auto found = refusing_until_us_.find(target);
-  return found != refusing_until_us_.end() && now.mono_us < found->second;
+  return core_.topology.is_leaving() || core_.yields || is_late ||
+         (core_.topology.is_up(target) && core_.topology.refuses_writes(target));
 }
 
 /// Selects the next partition in rotation that has deliverable hints. Returns false if none has.

@@ -51,7 +51,6 @@ class HintedHandoff {
   uint8_t lane_count(NodeId target) const;
   LaneId lane_of(NodeId target, uint16_t partition) const;
   Destination destination_in_any_layer(NodeId target, uint16_t partition, Now now) const;
-  bool is_refusing(NodeId target, Now now) const;
   bool is_old(NodeId target, uint64_t since_ms, Now now) const;
   Destination destination_of(NodeId target, uint16_t partition, Now now) const;
   bool choose_partition(const LaneId& id, Lane& lane, Now now) const;
@@ -61,7 +60,6 @@ class HintedHandoff {
   PartitionSync& sync_;
   core::ShardCore& core_;
   std::map<LaneId, Lane> lanes_;
-  std::map<NodeId, uint64_t> refusing_until_us_;
   uint64_t remote_page_us_ = 0;  // When the last batch for another site was started.
   /// The sum of the hints' and the configuration's change counters at the last tick. If it differs
   /// now, there may be new hints to deliver.

@@ -235,6 +235,7 @@
   X(full_replica_keeps_entries, "a replica without room keeps the entries that it cannot apply")   \
   X(log_floods_queue, "a log writes all its entries into a full storage queue")                    \
   X(applier_floods_queue, "a log applies all its entries into a full storage queue")               \
+  X(hints_wait_for_room, "hints for a replica without room block reaping")                         \
   X(full_replica_keeps_log, "a replica without room never erases its stored log")                  \
   X(full_replica_verifies_reads, "a replica without room waits for a check that it cannot finish") \
   X(outdated_late_reply_used, "a late reply is used although a later attempt may have executed")   \

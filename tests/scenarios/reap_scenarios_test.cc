@@ -503,6 +503,20 @@ TEST(ReapScenarios, PendingHintDelaysTheRound) {
   EXPECT_FALSE(has(world.peer(1), key));
 }
 
+TEST(ReapScenarios, HintsForAReplicaWithoutRoomGoToTheOthersAndDoNotDelayTheRound) {
+  World world(17, /*nodes=*/3);
+  hold_everywhere(world, world.key(1), tombstone(world));
+  world.peer(2).shard().set_alive(3, false, world.now);
+  submit(world, 2, OpKind::kSet, world.key(2));
+  ASSERT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
+  take_room(world, 3);
+  world.peer(2).shard().set_alive(3, true, world.now);
+  world.settle();
+  reap(world);
+  EXPECT_EQ(metrics(world, kDriver).reaped_keys, 1U);
+  EXPECT_TRUE(has(world.peer(1), world.key(2)) && has(world.peer(2), world.key(2)));
+}
+
 // In KeyDB, a key that was deleted while a node was down reappeared when the node returned
 // (https://github.com/Snapchat/KeyDB/issues/83, https://github.com/Snapchat/KeyDB/issues/390).
 TEST(ReapScenarios, ANodeThatWasDownWhileAKeyWasDeletedDoesNotBringItBack) {
