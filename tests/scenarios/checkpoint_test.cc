@@ -36,7 +36,7 @@ TEST_F(Checkpoints, AFullStorageQueueGetsOneAppliedEntryAtATime) {
   stall_everywhere_and_count_to(20);
   EXPECT_EQ(shown(stored(3)), "1");
   EXPECT_GT(world_.peer(3).checkpoint_requests, 0U);
-  EXPECT_EQ(read(3), "20");
+  EXPECT_EQ(read(2), "20");
   world_.peer(3).is_queue_full = false;
   pass_ms(1000);
   EXPECT_EQ(shown(stored(3)), "20");

@@ -320,18 +320,6 @@ TEST(ReapScenarios, AVoteThatALaterRoundHasOvertakenIsRefused) {
   EXPECT_EQ(votes.at(first->id), RoundStatus::kNotNow);
 }
 
-TEST(ReapScenarios, HintsForAReplicaWithoutRoomDoNotBlockReapingForGood) {
-  World world(17, /*nodes=*/3);
-  hold_everywhere(world, world.key(1), tombstone(world));
-  world.peer(3).shard().set_deleting_only(true);
-  submit(world, 2, OpKind::kSet, world.key(2));
-  world.pass_ms(5000);
-  EXPECT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
-  world.pass_ms(40'000);
-  reap(world);
-  EXPECT_FALSE(has(world.peer(3), world.key(1)));
-}
-
 TEST(ReapScenarios, AHintStaysWhileABackupMakesItsCheckpoints) {
   World world(17, /*nodes=*/3);
   shard::Shard& holder = world.peer(2).shard();

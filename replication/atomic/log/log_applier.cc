@@ -57,7 +57,8 @@ bool LogApplier::is_backlogged() const {
 }
 
 bool LogApplier::waits_for_disk() const {
-  return started_ < items_.size() && !stores_.empty() && context_.core.ports.is_disk_behind();
+  return started_ < items_.size() && !stores_.empty() &&
+         context_.core.ports.is_queue_near_reserve();
 }
 
 std::optional<LogIndex> LogApplier::index_at(size_t offset) const {

@@ -79,8 +79,8 @@ class LogApplier {
   bool is_applied(LogIndex index) const;
   /// Returns true if so many entries are waiting that the replica should skip some.
   bool is_backlogged() const;
-  /// Returns true if further entries must wait for room in the storage queue, or for the writes of
-  /// the earlier ones to finish. The latter keeps other writers from starving the log.
+  /// Returns true if further entries must wait, because the storage queue could use up the disk's
+  /// reserve. One entry may always be in the queue, so that other writers cannot starve the log.
   bool waits_for_disk() const;
   size_t size() const { return items_.size(); }
   /// Returns true while keys are being loaded or updated, in the background or in slices.

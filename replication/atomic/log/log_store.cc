@@ -94,7 +94,7 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const 
     return std::ranges::find(first_undurable(), entries_.end(), 0U, &StoredEntry::serial);
   };
   for (auto next = next_unwritten(); next != entries_.end(); next = next_unwritten()) {
-    if (!writes_.empty() && context_.core.ports.is_disk_behind()) {
+    if (!writes_.empty() && context_.core.ports.is_queue_near_reserve()) {
       return;  // The next finished write leads to another call.
     }
     next->serial = ++last_serial_;

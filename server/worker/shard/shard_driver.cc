@@ -673,6 +673,13 @@ bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
          !record::can_encode_in_place(state) && large_records_.find(key, state).empty();
 }
 
+bool ShardDriver::is_queue_near_reserve() {
+  constexpr size_t kCopies = 3;  // A write can be in a log, a table and a compaction at once.
+  return is_disk_behind() && !has_space_for(kCopies * state_.shared.sessions.storage_queue_bytes +
+                                                state_.shared.disk_reserve_bytes,
+                                            /*is_committed=*/true);
+}
+
 bool ShardDriver::has_space_for(size_t bytes, bool is_committed) {
   if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
     return true;  // The engine does not use the local disk.

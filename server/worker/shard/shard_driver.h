@@ -116,6 +116,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   }
   void checkpoint() override { store_.checkpoint(); }
   [[nodiscard]] bool is_disk_behind() override { return store_.queue().is_full(); }
+  [[nodiscard]] bool is_queue_near_reserve() override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override { return store_.is_storing(key); }
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override { store_.quarantine(key); }

@@ -579,8 +579,8 @@ void SimShardDriver::checkpoint() {
   node_.checkpoint(index_);
 }
 
-/// In a quarter of the runs, other shards keep the storage queue full for half of the time.
-bool SimShardDriver::is_disk_behind() {
+/// In a quarter of the runs, other writers keep the queue near the reserve for half of the time.
+bool SimShardDriver::is_queue_near_reserve() {
   constexpr uint64_t kPhaseUs = 700'000;
   return cluster_.plan().seed % 4 == 3 && cluster_.queue().now_us() / kPhaseUs % 2 == 1;
 }

@@ -81,7 +81,7 @@ class SimShardDriver final : public ShardPorts {
   pages::PageCache& page_cache() override { return pages_.cache(); }
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   void checkpoint() override;
-  bool is_disk_behind() override;
+  bool is_queue_near_reserve() override;
   bool is_storing(const KeyRef& key) override;
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override;

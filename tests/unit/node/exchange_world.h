@@ -93,7 +93,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
   void checkpoint() override { ++checkpoint_requests; }
-  bool is_disk_behind() override { return is_queue_full; }
+  bool is_queue_near_reserve() override { return is_queue_full; }
   /// Simulates a full disk. Keys that were changed only in memory revert to their stored records.
   void fail_checkpoint();
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
