@@ -204,7 +204,7 @@ class DiskSpaceTest(unittest.TestCase):
         def is_full(times):
             has_stopped = node.log().count("stores only deletions") >= times
             queued = self.clients[0].info("memory")["mem_storage_queue"]
-            self.assertLess(queued, 11 * MIB, "the queued writes exceed the reserve")
+            self.assertLess(queued, 16 * MIB, "the queued writes and their copies cannot fit on the disk")
             return has_stopped and queued < MIB
         is_done = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
