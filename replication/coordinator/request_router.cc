@@ -519,8 +519,12 @@ void RequestRouter::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pendi
   }
   op.stage = Stage::kBehindLog;
   const auto then = [this](CoordinatedOp& waited, bool is_decided, Now later) {
-    is_decided || fall_back(core_, waited) ? begin(waited, waited.operation, later)
-                                           : on_log_undecided(waited, later);
+    // A replica without room may have dropped a committed entry, which even R = 1 must not miss.
+    const bool may_be_stale = core_.storage.is_deleting_only && is_read(waited.kind) &&
+                              !waited.is_sloppy() && !waited.is_local();
+    is_decided || (!may_be_stale && fall_back(core_, waited))
+        ? begin(waited, waited.operation, later)
+        : on_log_undecided(waited, later);
   };
   core_.logs->wait(entries, parts_.requests.resume(op, then));
 }

@@ -520,6 +520,9 @@ void Replica::read_replica(NodeId from, const Fetch& message) {
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
   }
+  if (message.is_undecided && core_.storage.is_deleting_only) {
+    return fail_fetch(from, message.id, FetchStatus::kFailed);  // It may have dropped an entry.
+  }
   core::LocalKeyState held;
   const LoadStatus status = core_.store.load(message.key, &held);
   if (status == LoadStatus::kLoaded) {

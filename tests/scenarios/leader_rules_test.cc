@@ -114,6 +114,12 @@ TEST_F(LogWithoutRoom, ReturnsItsSpaceAndLeavesReadsToTheOthers) {
   EXPECT_TRUE(holds_value(3));
 }
 
+TEST_F(LogWithoutRoom, DoesNotAnswerAReadOfOneReplicaWithoutTheEntry) {
+  Operation of_one = get();
+  of_one.quorum.r = 1;
+  EXPECT_EQ(shown(run(3, of_one).state), value_);
+}
+
 TEST_F(LogWithoutRoom, DoesNotBlockReaping) {
   core::ShardConfig config;
   config.tombstone_grace_ms = 1;

@@ -93,7 +93,9 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const 
   const auto next_unwritten = [this] {
     return std::ranges::find(first_undurable(), entries_.end(), 0U, &StoredEntry::serial);
   };
-  for (auto next = next_unwritten(); next != entries_.end(); next = next_unwritten()) {
+  // An empty log needs only its header, which also frees the slots of the discarded entries.
+  for (auto next = next_unwritten(); next != entries_.end() && !log.empty();
+       next = next_unwritten()) {
     if (!writes_.empty() && context_.core.ports.is_queue_near_reserve()) {
       return;  // The next finished write leads to another call.
     }
