@@ -296,9 +296,9 @@ class AbuseTest(unittest.TestCase):
     def open_sockets(self):
         """Connections that the node has on the admin port."""
         established = "01"
-        found = 0
+        peers = set()  # The kernel repeats lines if other sockets are opened while the file is read.
         for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]:
             fields = line.split()
             if int(fields[1].split(":")[1], 16) == self.admin and fields[3] == established:
-                found += 1
-        return found
+                peers.add(fields[2])
+        return len(peers)

@@ -38,15 +38,15 @@ def keepalive_ticks(port):
     """Returns the time to the next TCP keepalive probe for each idle connection to the port, in
     hundredths of a second, or None if keepalive is off.
     """
-    found = []
+    found = {}  # By peer, because the kernel may repeat lines.
     for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
         if int(fields[1].split(":")[1], 16) == port and fields[3] == ESTABLISHED:
             timer, left = fields[5].split(":")
             # Any other timer means that the connection is not idle.
             if timer in (NO_TIMER, KEEPALIVE_TIMER):
-                found.append(int(left, 16) if timer == KEEPALIVE_TIMER else None)
-    return found
+                found[fields[2]] = int(left, 16) if timer == KEEPALIVE_TIMER else None
+    return list(found.values())
 
 
 class LimitsTest(unittest.TestCase):
