@@ -115,9 +115,8 @@ TEST_F(LogWithoutRoom, ReturnsItsSpaceAndLeavesReadsToTheOthers) {
 }
 
 TEST_F(LogWithoutRoom, DoesNotAnswerAReadOfOneReplicaWithoutTheEntry) {
-  Operation of_one = get();
-  of_one.quorum.r = 1;
-  EXPECT_EQ(shown(run(3, of_one).state), value_);
+  configure_quorum({.read = 1, .write = 2});  // The leader does not take over such a read.
+  expect_prompt_reads();
 }
 
 TEST_F(LogWithoutRoom, DoesNotBlockReaping) {
