@@ -519,7 +519,7 @@ void RequestRouter::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pendi
   }
   op.stage = Stage::kBehindLog;
   const auto then = [this](CoordinatedOp& waited, bool is_decided, Now later) {
-    // A replica without room may have dropped a committed entry, which even R = 1 must not miss.
+    // A replica with a full disk may have dropped an acknowledged write, so another one must read.
     const bool may_be_stale = core_.storage.is_deleting_only && is_read(waited.kind) &&
                               !waited.is_sloppy() && !waited.is_local();
     is_decided || (!may_be_stale && fall_back(core_, waited))

@@ -123,7 +123,7 @@ class ShardPorts {
   virtual void checkpoint() {}
   /// Returns true if writes pile up, because the disk is slower than they arrive.
   [[nodiscard]] virtual bool is_disk_behind() { return false; }
-  /// Returns true if so many have piled up that more could use up the disk's reserve.
+  /// Returns true if the queued writes could take the disk space that `disk-reserve` keeps free.
   [[nodiscard]] virtual bool is_queue_near_reserve() { return false; }
   /// Returns true if the key's latest write is still pending and could yet fail. That write then no
   /// longer waits for a checkpoint.

@@ -521,7 +521,7 @@ void Replica::read_replica(NodeId from, const Fetch& message) {
     return fail_fetch(from, message.id, fetch_status(agreed));
   }
   if (message.is_undecided && core_.storage.is_deleting_only) {
-    return fail_fetch(from, message.id, FetchStatus::kFailed);  // It may have dropped an entry.
+    return fail_fetch(from, message.id, FetchStatus::kFailed);  // The local copy may be stale.
   }
   core::LocalKeyState held;
   const LoadStatus status = core_.store.load(message.key, &held);

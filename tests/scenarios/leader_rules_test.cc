@@ -75,7 +75,7 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   EXPECT_EQ(read(3), "1");
 }
 
-/// Node 3 has acknowledged a write, and has run out of room before it could apply it.
+/// Node 3 has logged and acknowledged a write, but its disk filled up before it updated the key.
 class LogWithoutRoom : public LeaderRules {
  protected:
   LogWithoutRoom() {

@@ -413,7 +413,7 @@ void GroupLog::checkpoint_through(LogIndex index) {
 
 void GroupLog::save() {
   const core::StorageHealth& storage = context_.core.storage;
-  // A replica without room writes once more, to free the entries that it no longer needs.
+  // On a full disk, an empty log is still saved once, so that its old entries are erased.
   if (storage.accepts_writes() || (storage.accepts_deletions() && entries_.empty() &&
                                    !store_.is_idle() && store_.pending_writes() == 0)) {
     store_.save(entries_, promise_, gap_.mark());
@@ -491,7 +491,7 @@ void GroupLog::list_prepared(Waiter& waiter) const {
 
 void GroupLog::watch_prepared(Waiter& waiter, Now now) {
   if (waiter.check != nullptr && context_.core.storage.is_deleting_only) {
-    return waiter.give_up_on_prepared();  // It could not store what the check would fetch.
+    return waiter.give_up_on_prepared();  // The check stores data, but the disk is full.
   }
   if (waiter.check != nullptr && !awaits_gap_end() &&
       (waiter.key.hash() == 0 || gap_.verify(waiter.key.ref(), waiter.check, now))) {

@@ -93,11 +93,12 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise, const 
   const auto next_unwritten = [this] {
     return std::ranges::find(first_undurable(), entries_.end(), 0U, &StoredEntry::serial);
   };
-  // An empty log needs only its header, which also frees the slots of the discarded entries.
+  // If the log is empty, the unwritten entries are obsolete. Write only the header record, after
+  // which complete() erases the old entries from the disk.
   for (auto next = next_unwritten(); next != entries_.end() && !log.empty();
        next = next_unwritten()) {
     if (!writes_.empty() && context_.core.ports.is_queue_near_reserve()) {
-      return;  // The next finished write leads to another call.
+      return;  // save() is called again when a pending write finishes.
     }
     next->serial = ++last_serial_;
     if (!write(next->slot, {last_serial_, promise, log.base(), next->entry, gap})) {

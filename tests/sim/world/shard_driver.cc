@@ -579,7 +579,7 @@ void SimShardDriver::checkpoint() {
   node_.checkpoint(index_);
 }
 
-/// In a quarter of the runs, other writers keep the queue near the reserve for half of the time.
+/// For every fourth seed, reports a nearly full disk half of the time, so that logs are throttled.
 bool SimShardDriver::is_queue_near_reserve() {
   constexpr uint64_t kPhaseUs = 700'000;
   return cluster_.plan().seed % 4 == 3 && cluster_.queue().now_us() / kPhaseUs % 2 == 1;
