@@ -228,7 +228,7 @@ class DataTransferTest(unittest.TestCase):
             self.node.execute_command("DPUT", "hash", "", value, "FIELD", "fruit")
         for arguments in (("copy", ours, theirs), ("export", ours)):
             code, _, printed = self.transfer(*arguments)
-            self.assertEqual((code, sorted(re.findall(r"failed: (\w+): its siblings", printed))), (1, ["cart", "hash", "large"]))
+            self.assertEqual((code, sorted(re.findall(r"failed: (\w+): it has siblings", printed))), (1, ["cart", "hash", "large"]))
             self.assertEqual(self.transfer(*arguments, "--drop-siblings")[0], 0)
         self.assertEqual(self.redis.get("cart"), b"pears")
         self.node.function_load(LIBRARY)

@@ -237,6 +237,8 @@
   X(applier_floods_queue, "a log applies all its entries into a full storage queue")               \
   X(hints_wait_for_room, "hints for a replica without room block reaping")                         \
   X(full_replica_reads_alone, "a replica without room answers a read without a dropped entry")     \
+  X(full_replica_answers_peer, "a replica without room answers a fetch without a dropped entry")   \
+  X(log_writes_obsolete, "a log writes discarded entries into a full storage queue")               \
   X(full_replica_keeps_log, "a replica without room never erases its stored log")                  \
   X(full_replica_verifies_reads, "a replica without room waits for a check that it cannot finish") \
   X(outdated_late_reply_used, "a late reply is used although a later attempt may have executed")   \

@@ -47,7 +47,21 @@ TEST_F(Checkpoints, AFullStorageQueueGetsOneLogRecordAtATime) {
   pass_ms(1000);
   world_.peer(3).is_queue_full = world_.peer(3).stalls_log = true;
   stall_everywhere_and_count_to(20);
-  EXPECT_EQ(world_.peer(3).stalled_log_writes, 1U);
+  EXPECT_EQ(world_.peer(3).stalled_log_writes.size(), 1U);
+}
+
+TEST_F(Checkpoints, AFullStorageQueueGetsNoRecordsOfDiscardedEntries) {
+  run(1, increment());
+  pass_ms(1000);
+  auto& peer = world_.peer(3);
+  peer.is_queue_full = peer.stalls_log = true;
+  while (run(1, increment()).integer < 20) {
+  }
+  pass_ms(5000);
+  ASSERT_EQ(shard(3).log_entries(), 0U);
+  peer.finish_log_writes();
+  pass_ms(100);
+  EXPECT_TRUE(peer.stalled_log_writes.empty());
 }
 
 TEST_F(Checkpoints, AGapStaysOpenWhileSkippedEntriesAreNotDurable) {

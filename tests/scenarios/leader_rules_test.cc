@@ -119,6 +119,21 @@ TEST_F(LogWithoutRoom, DoesNotAnswerAReadOfOneReplicaWithoutTheEntry) {
   expect_prompt_reads();
 }
 
+TEST_F(LogWithoutRoom, DoesNotAnswerAnotherCoordinatorWithoutTheEntry) {
+  // With five replicas and R = 2, a coordinator would accept an undecided reply.
+  std::set<FetchStatus> answers;
+  world_.drops = [&](NodeId from, NodeId, const Message& message) {
+    if (const auto* reply = std::get_if<FetchReply>(&message); reply != nullptr && from == 3) {
+      answers.insert(reply->status);
+    }
+    return false;
+  };
+  Operation of_all = get();
+  of_all.quorum.r = 3;
+  await(submit(2, of_all));
+  EXPECT_EQ(answers, std::set{FetchStatus::kFailed});
+}
+
 TEST_F(LogWithoutRoom, DoesNotBlockReaping) {
   core::ShardConfig config;
   config.tombstone_grace_ms = 1;

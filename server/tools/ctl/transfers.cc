@@ -191,7 +191,7 @@ std::string follow_progress_text(const transfer::FollowProgress& progress, bool 
           ? fmt::format("lag {:.1f} s", lag_s)
           : fmt::format("lag {} ({:.1f} s)", terminal::format_bytes(progress.lag_bytes), lag_s);
   if (phase == "connecting") {
-    return "waiting for the source";
+    return "waiting for the source's snapshot, which Redis delays by 5 s by default";
   }
   if (phase == "receiving") {
     return "receiving the snapshot: " + terminal::format_bytes(progress.snapshot_bytes);

@@ -152,9 +152,9 @@ class KeyReader {
   void report_siblings(uint64_t database) {
     const auto report = [&](const std::vector<std::string>& keys) {
       for (const std::string& key : keys) {
-        progress_.failed(key,
-                         "its siblings in database " + std::to_string(database) +
-                             " were reduced to one value; resolve them, or add --drop-siblings");
+        progress_.failed(key, "it has siblings in database " + std::to_string(database) +
+                                  ", and only the version that GET or HGET returns was copied; "
+                                  "merge them with DGET and DPUT, or add --drop-siblings");
       }
       return true;
     };

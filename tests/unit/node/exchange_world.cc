@@ -65,6 +65,13 @@ void Peer::fail_checkpoint() {
   shard_.set_storage(StorageFault::kFull);
 }
 
+void Peer::finish_log_writes() {
+  for (const auto& [stored, record, token] : std::exchange(stalled_log_writes, {})) {
+    engine_[stored] = record;
+    shard_.stored(token, /*ok=*/true, world_.now);
+  }
+}
+
 void World::restart(NodeId id) {
   auto restarted = std::make_unique<Peer>(*this, id);
   restarted->engine() = std::exchange(peer(id).engine(), {});

@@ -8,6 +8,7 @@
 #include <memory>
 #include <random>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "protocol/record/key.h"
@@ -73,7 +74,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     if (key.hint_for == kLogRecords && !record.empty()) {
       log_durability = durability;
       if (stalls_log) {
-        ++stalled_log_writes;
+        stalled_log_writes.push_back({std::move(stored), std::string(record), token});
         return StoreStatus::kPending;
       }
     }
@@ -96,6 +97,8 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   bool is_queue_near_reserve() override { return is_queue_full; }
   /// Simulates a full disk. Keys that were changed only in memory revert to their stored records.
   void fail_checkpoint();
+  /// Completes the log writes that have stalled so far. Later ones stall again.
+  void finish_log_writes();
   void run_page_work(std::function<void()> work, std::function<void(Now)> then) override;
   /// Ends a stall of the background work.
   void resume_page_work();
@@ -141,7 +144,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   bool stalls_checkpoints = false;  // applied entries are visible, but a restart undoes them
   std::map<std::string, std::string> checkpointed;  // the records that a restart goes back to
   uint64_t checkpoint_requests = 0;
-  uint64_t stalled_log_writes = 0;
+  std::vector<std::tuple<std::string, std::string, StoreToken>> stalled_log_writes;  // key, record
   bool is_queue_full = false;
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
