@@ -7,12 +7,20 @@ const { rounds, run } = require("./rounds");
 const TTL_MS = 10000;
 let inside = 0;
 let held = 0;
+let late = 0;
 let unsure = 0;
 
 async function hold(redlock) {
   let lock = await redlock.acquire(["lock"], TTL_MS, { retryCount: -1 });
   assert.equal(++inside, 1, "the lock has two holders");
-  lock = await lock.extend(TTL_MS);
+  if (lock.expiration - Date.now() > TTL_MS / 10) {
+    lock = await lock.extend(TTL_MS);
+  } else {
+    // A lock whose reply was lost stays taken until it expires. redlock counts the next lock's
+    // lifetime from its first attempt, and so refuses to extend it.
+    assert.ok(lock.attempts.length > 50, "the wait was for the server, not for the lock");
+    late++;
+  }
   inside--;
   held++;
   // If ioredis retries a release whose reply was lost, the lock is already gone.
@@ -24,5 +32,6 @@ run(async () => {
   const holders = [1, 2, 3].map(() => new Redlock([connect()], { retryDelay: 20, retryJitter: 10 }));
   for (const _ of rounds()) await Promise.all(holders.map(hold));
   assert.ok(unsure <= 1, `${unsure} releases failed`);
-  console.log(`held ${held} times, never by two; ${unsure} releases failed`);
+  assert.ok(late <= holders.length, `${late} locks were late`);
+  console.log(`held ${held} times, never by two; ${late} were late, and ${unsure} releases failed`);
 });
