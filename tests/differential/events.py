@@ -2,8 +2,9 @@
 
 MARK = b"mark of the events"
 CLASSES = b"EA"
-# The events of these commands are compared in order for each key, but not across keys.
-OF_INDEPENDENT_KEYS = {b"DEL", b"UNLINK", b"MSET", b"MSETNX", b"XREADGROUP"}
+# Events are ordered only for one key (docs/guarantees.md), and these commands may write their keys in another order
+# than Redis does. SMOVE adds the member before it removes it, because only adding can fail.
+ORDERED_PER_KEY = {b"DEL", b"UNLINK", b"MSET", b"MSETNX", b"SMOVE", b"XREADGROUP"}
 
 
 class Events:
@@ -29,7 +30,7 @@ class Events:
                 break
             if key != MARK:
                 events.append((channel, key))
-        if words[0].upper() in OF_INDEPENDENT_KEYS:
+        if words[0].upper() in ORDERED_PER_KEY:
             events.sort(key=lambda event: event[1])
         if words[0] == b"MSETEX":  # Redis 8 sends "expire" before "set", although it does not for SET.
             events.sort()

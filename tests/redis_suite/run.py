@@ -201,7 +201,7 @@ def explanation(unit, name):
 
 
 def run_and_explain(checkout, unit, on_redis):
-    """Runs one unit against a fresh node and returns the number of unexplained failures."""
+    """Runs one unit against a fresh node and returns how many tests passed, failed and differ for a known reason."""
     unexplained = 0
     with fresh_server(on_redis) as port:
         output = run_unit(checkout, port, unit)
@@ -215,14 +215,17 @@ def run_and_explain(checkout, unit, on_redis):
         reason = explanation(unit, name)
         unexplained += reason is None
         print(f"    {name}: {reason}" if reason else f"    UNEXPLAINED {printed[:400].strip()}", flush=True)
-    return unexplained
+    return passed, unexplained, len(misses) - unexplained
 
 
 def main(checkout, units, on_redis):
     with tempfile.TemporaryDirectory(prefix="kindred-redis-suite-") as folder:
         tests = prepared(pathlib.Path(checkout), pathlib.Path(folder))
-        unexplained = sum(run_and_explain(tests, unit, on_redis) for unit in units or UNITS)
-    print(f"{unexplained} unexplained")
+        counts = [run_and_explain(tests, unit, on_redis) for unit in units or UNITS]
+    passed, unexplained, explained = map(sum, zip(*counts))
+    if explained:
+        print("skipped 'known differences from Redis, which tests/redis_suite lists with their reasons'")
+    print(f"{passed} passed, {unexplained} failed, {explained} skipped")
     return 0 if unexplained == 0 else 1
 
 
