@@ -224,7 +224,7 @@ def main(checkout, units, on_redis):
         counts = [run_and_explain(tests, unit, on_redis) for unit in units or UNITS]
     passed, unexplained, explained = map(sum, zip(*counts))
     if explained:
-        print("skipped 'known differences from Redis, which tests/redis_suite lists with their reasons'")
+        print("skipped 'known differences from Redis, which tests/redis_suite/run.py explains'")
     print(f"{passed} passed, {unexplained} failed, {explained} skipped")
     return 0 if unexplained == 0 else 1
 
