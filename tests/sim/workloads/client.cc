@@ -307,19 +307,18 @@ void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
     return number == QuorumSpec::kAsConfigured ? std::min(otherwise, cap) : number;
   };
   counts.needed = std::max(configured(asked.quorum.w, plan.write_quorum(key)), asked.quorum.pw);
-  // A hint that expires, or whose node leaves, is dropped once the configured W primaries hold its
-  // write, even if the request asked for a higher W. With enough clock skew a hint expires as soon
-  // as it is created.
+  counts.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
+  // A hint that expires, whose node leaves or whose target has a full disk is dropped once the
+  // configured W primaries hold its write, even if the request asked for a higher W. With enough
+  // clock skew a hint expires as soon as it is created.
   const bool hints_expire_at_once =
       plan.hint_ttl_ms <=
       2 * static_cast<uint64_t>(plan.clock_skew_ms_max) + plan.request_timeout_ms;
-  if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    counts.needed = std::min<uint32_t>(counts.needed, plan.size_of(plan.quorum.write, key));
-  }
-  counts.durable_needed = configured(asked.quorum.dw, plan.quorum.durable);
-  if (plan.is_sloppy(key) && (hints_expire_at_once || plan.ring_change_every_ms != 0)) {
-    counts.durable_needed =
-        std::min<uint32_t>(counts.durable_needed, plan.size_of(plan.quorum.write, key));
+  if (plan.is_sloppy(key) &&
+      (hints_expire_at_once || plan.ring_change_every_ms != 0 || plan.disk_fault_every_ms != 0)) {
+    const uint32_t kept = plan.size_of(plan.quorum.write, key);
+    counts.needed = std::min(counts.needed, kept);
+    counts.durable_needed = std::min(counts.durable_needed, kept);
   }
   if (plan.is_local(key) || plan.changes_majority()) {
     // A local quorum is capped at the site's replicas, of which one may just have been removed.

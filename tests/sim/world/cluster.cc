@@ -286,10 +286,10 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
   // Under faults, a transaction of each other client may hold a lock through three attempts that
   // time out.
   const uint64_t queued = has_cross_partition_ && !plan_.is_fault_free ? plan_.workload_clients : 0;
-  // The timeout starts again each time that the request is sent to another log group.
+  // Independently of the leader's progress reports, the timeout starts again each time that the
+  // request is sent to another log group.
   const uint64_t extensions =
-      std::max(kExtensionsMax, membership_checker_.regroupings_since(asked_us)) +
-      kExtensionsMax * queued;
+      kExtensionsMax * (1 + queued) + membership_checker_.regroupings_since(asked_us);
   const uint64_t for_distance_us = kRoundTripsPerTimeout * farthest_us_;
   const uint64_t extension_us = plan_.request_timeout_ms * 1000ULL + for_distance_us;
   // A plain read goes to the leader too if its key is busy or has just expired. It may then wait

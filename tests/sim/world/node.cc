@@ -75,6 +75,9 @@ bool SimNode::note(const std::string& text) const {
 
 void SimNode::stop(bool with_machine) {
   note(with_machine ? "stops with its machine" : "stops");
+  if (refuses_writes_) {
+    announce_refusal(false);
+  }
   for (SimShardDriver* driver : shards()) {
     cluster_.collect_probes(driver->shard());
   }
@@ -324,23 +327,33 @@ void SimNode::delete_only(uint64_t length_us) {
   for (const bool is_on : {true, false}) {
     later(is_on ? 0 : length_us, [this, is_on] {
       note(is_on ? "stores only deletions" : "has room again");
-      for (uint8_t shard = 0; shard < shard_count_; ++shard) {
-        if (shards_[shard] != nullptr) {
-          shards_[shard]->set_deleting_only(is_on);
-        }
+      for (SimShardDriver* driver : shards()) {
+        driver->set_deleting_only(is_on);
       }
-      for (Number other = 1; other <= cluster_.node_count(); ++other) {
-        cluster_.node(other).hear_of_refusal(is_on ? std::vector{id()} : std::vector<NodeId>());
-      }
+      announce_refusal(is_on);
     });
   }
 }
 
-/// Nodes hear of a full disk at different times, so two may remove tombstones at once.
-void SimNode::hear_of_refusal(const std::vector<NodeId>& members) {
-  later(cluster_.prng(RandomPurpose::kFaults).below(500'000), [this, members] {
+void SimNode::announce_refusal(bool refuses) {
+  refuses_writes_ = refuses;
+  for (Number other = 1; other <= cluster_.node_count(); ++other) {
+    cluster_.node(other).hear_of_refusals();
+  }
+}
+
+/// Nodes hear of a full disk at different times, so two may remove tombstones at once. As in
+/// ClusterHealth, an earlier report never replaces a later one.
+void SimNode::hear_of_refusals() {
+  later(cluster_.prng(RandomPurpose::kFaults).below(500'000), [this] {
+    std::vector<NodeId> refusing;
+    for (Number number = 1; number <= cluster_.node_count(); ++number) {
+      if (SimNode& node = cluster_.node(number); node.refuses_writes_) {
+        refusing.push_back(node.id());
+      }
+    }
     for (uint8_t shard = 0; is_ready() && shard < shard_count_; ++shard) {
-      shards_[shard]->shard().set_refusing(members);
+      shards_[shard]->shard().set_refusing(refusing);
     }
   });
 }

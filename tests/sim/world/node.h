@@ -156,7 +156,6 @@ class SimNode final : public membership::MembershipPorts {
   void begin_disk_fault(StorageFault storage_fault, uint64_t length_us);
   /// Simulates a disk that has used up half of its reserve.
   void delete_only(uint64_t length_us);
-  void hear_of_refusal(const std::vector<NodeId>& members);
   StorageFault disk_fault() const { return disk_fault_; }
   void note_refused_write();
 
@@ -187,6 +186,8 @@ class SimNode final : public membership::MembershipPorts {
   void write_back(uint32_t key);
   void checkpoint(uint8_t shard);
   void report_storage_state(StorageFault storage_fault);
+  void announce_refusal(bool refuses);
+  void hear_of_refusals();
 
   // MembershipPorts
   void send(const membership::Address& to, const membership::MembershipMessage& message) override;
@@ -287,6 +288,7 @@ class SimNode final : public membership::MembershipPorts {
   uint64_t last_store_ = 0;
   StorageFault disk_fault_ = StorageFault::kNone;
   bool is_fault_reported_ = false;
+  bool refuses_writes_ = false;  // What the other nodes will hear about this one.
   bool is_stopping_ = false;
   bool has_seen_all_up_ = false;  // True once this process has seen all members up.
 };

@@ -400,6 +400,13 @@ void Operator::request_next_change(Number number) {
   change.now = !cluster_.prng(RandomPurpose::kOperator).one_in(4);
   change.node = member != nullptr ? member->name : address_text(cluster_.node(number).address());
   SimNode& waiting = cluster_.node(number);
+  if (role.role == Role::kIn && member == nullptr && waiting.is_up() && cluster_.is_healing() &&
+      membership::is_lone_founder(*cluster_config) && waiting.seeds().size() > 1) {
+    // A node joins such a cluster only if all its seeds answer, and spare machines never do.
+    waiting.set_seeds({SimNode::address_of(at->number())});
+    waiting.stop(false);
+    return waiting.start();
+  }
   const bool stays_out = waiting.is_up() && waiting.membership().record().has_left();
   if (role.role == Role::kIn && member == nullptr && (!role.joins_by_itself || stays_out)) {
     change.kind = ChangeKind::kJoin;
