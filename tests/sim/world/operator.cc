@@ -218,6 +218,14 @@ void Operator::begin() {
   if (cluster_.plan().sites.change != SiteChange::kNone) {
     next_change_us_ = cluster_.prng(RandomPurpose::kOperator).below(cluster_.end_us() * 2 / 3);
   }
+  list_all_as_seeds();
+}
+
+/// A node joins a lone founder only if all seeds answer, which spare machines do not.
+void Operator::list_all_as_seeds() {
+  if (membership::is_lone_founder(*newest())) {
+    return;
+  }
   std::vector<Address> seeds;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     seeds.push_back(SimNode::address_of(number));
@@ -232,6 +240,7 @@ void Operator::look() {
   if (!has_begun_) {
     return begin();
   }
+  list_all_as_seeds();
   const bool has_pending_request = std::any_of(
       roles_.begin(), roles_.end(), [](const NodeRole& role) { return role.has_pending_request; });
   if (!has_pending_request && !newest()->staged.empty()) {
@@ -367,7 +376,7 @@ bool Operator::request_site_change() {
   return true;
 }
 
-/// Starts a node with an empty data directory and all other nodes as seeds.
+/// Starts a node with an empty data directory.
 void Operator::add(Number number, bool joins_by_itself) {
   SimNode& node = cluster_.node(number);
   roles_[number] = NodeRole{Role::kIn, joins_by_itself, 0, false, roles_[number].came_back};
@@ -400,13 +409,6 @@ void Operator::request_next_change(Number number) {
   change.now = !cluster_.prng(RandomPurpose::kOperator).one_in(4);
   change.node = member != nullptr ? member->name : address_text(cluster_.node(number).address());
   SimNode& waiting = cluster_.node(number);
-  if (role.role == Role::kIn && member == nullptr && waiting.is_up() && cluster_.is_healing() &&
-      membership::is_lone_founder(*cluster_config) && waiting.seeds().size() > 1) {
-    // A node joins such a cluster only if all its seeds answer, and spare machines never do.
-    waiting.set_seeds({SimNode::address_of(at->number())});
-    waiting.stop(false);
-    return waiting.start();
-  }
   const bool stays_out = waiting.is_up() && waiting.membership().record().has_left();
   if (role.role == Role::kIn && member == nullptr && (!role.joins_by_itself || stays_out)) {
     change.kind = ChangeKind::kJoin;

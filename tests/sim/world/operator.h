@@ -59,6 +59,7 @@ class Operator {
   void remove_by_force(SimNode& at, Number number);
   void change_replica_count();
   void begin();
+  void list_all_as_seeds();
   void begin_change();
   bool can_spare(Number number);
   void begin_site_change();
