@@ -251,5 +251,29 @@ TEST_F(Leader, LongProcedureCausesNeitherTimeoutsNorElections) {
   EXPECT_EQ(total(&core::ShardMetrics::leader_elections), 1U);
 }
 
+TEST_F(Leader, QueuedRequestsDoNotKeepOtherKeysInMemory) {
+  const auto must_load_other_key = [this] {
+    delay([](const Message&) { return true; });  // No entry commits, so only the executor loads.
+    world_.pending_loads_of_100 = 100;
+    world_.loads_under_way_max = 0;
+    const ClientToken token = submit(1, increment(kOther));
+    pass_ms(1);
+    const bool has_loaded = world_.loads_under_way_max != 0;
+    heal();
+    EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+    pass_ms(10);
+    return has_loaded;
+  };
+  procedure_ending_ = Procedure::Status::kSuspended;
+  submit(4, procedure({increment()}));
+  pass_ms(10);
+  submit(5, increment());
+  run(1, increment(kOther));
+  pass_ms(10);
+  EXPECT_FALSE(must_load_other_key());
+  pass_ms(500);
+  EXPECT_TRUE(must_load_other_key());
+}
+
 }  // namespace
 }  // namespace kindred::leader_test

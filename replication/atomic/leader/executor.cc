@@ -198,6 +198,18 @@ void Executor::run_concurrent(Now now) {
   }
 }
 
+void Executor::tick(Now now) {
+  if (!term_.working_set.is_eviction_due(now)) {
+    return;
+  }
+  for (const Request* request : queue_) {
+    for (const KeyRef& key : request->declared_keys()) {
+      term_.working_set.keep(key);
+    }
+  }
+  term_.working_set.evict(now);
+}
+
 void Executor::run_queue(Now now) {
   for (auto next = queue_.begin(); next != queue_.end() && !term_.batch.is_full();) {
     const auto position = next++;
@@ -298,9 +310,7 @@ bool Executor::answer_from_history(Request& request) {
 }
 
 bool Executor::load_declared_keys(Request& request, Now now) {
-  const std::span<const KeyRef> keys = request.procedure != nullptr
-                                           ? request.procedure->declared_keys()
-                                           : std::span(&request.operation().key, 1);
+  const std::span<const KeyRef> keys = request.declared_keys();
   const auto use = request.operation().kind == OpKind::kModify ? WorkingSet::Use::kAtomic
                                                                : WorkingSet::Use::kPlain;
   for (size_t i = request.loaded_keys; i < keys.size(); ++i) {

@@ -46,7 +46,8 @@ class Executor {
   /// records at log indexes up to `relog_through` are appended again, so that the old entries can
   /// be truncated. If `is_handing_over`, it executes nothing, because the work would be lost.
   void run(LogIndex relog_through, bool is_handing_over, Now now);
-  void tick(Now now) { term_.working_set.tick(now, queue_.size()); }
+  /// Periodically evicts the cached keys that no request is using or waiting to use.
+  void tick(Now now);
 
   bool has_open_batch() const {
     return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left();
@@ -126,6 +127,9 @@ class Executor {
 
     const Operation& operation() const { return message.operation->operation; }
     ProcedureAttempt* attempt() const { return run != nullptr ? run->attempt() : nullptr; }
+    std::span<const KeyRef> declared_keys() const {
+      return procedure != nullptr ? procedure->declared_keys() : std::span(&operation().key, 1);
+    }
   };
 
   void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);

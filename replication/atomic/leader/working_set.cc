@@ -23,7 +23,6 @@ constexpr uint64_t kEvictionIntervalUs = 100'000;
 /// Each locked key prolongs the interval. A procedure with very many keys would otherwise spend
 /// most of its time waiting for scans that cannot evict them.
 constexpr uint64_t kEvictionDelayPerLockUs = 5;
-constexpr size_t kKeysPerQueuedRequest = 16;
 /// The least interval between two passes over all partitions that are not merged yet.
 constexpr uint64_t kMergePassUs = 2'000;
 constexpr uint32_t kEarlyMergeAttemptsMax = 8;
@@ -528,12 +527,14 @@ bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matche
   });
 }
 
-void WorkingSet::tick(Now now, size_t queued) {
-  if (now.mono_us < evict_at_us_) {
-    return;
+void WorkingSet::keep(const KeyRef& name) {
+  if (WorkingKey* key = find_mutable(name); key != nullptr) {
+    key->was_used = true;
   }
+}
+
+void WorkingSet::evict(Now now) {
   evict_at_us_ = now.mono_us + kEvictionIntervalUs;
-  const bool keeps_all = keys_.size() <= kKeysPerQueuedRequest * queued;
   for (auto one = keys_.begin(); one != keys_.end();) {
     WorkingKey& key = one->second;
     // Let failed keys be loaded again. Keep a failure from this very tick, because the waiting
@@ -541,7 +542,7 @@ void WorkingSet::tick(Now now, size_t queued) {
     if (key.phase == WorkingKey::Phase::kFailed && key.checked_us != now.mono_us) {
       key.phase = WorkingKey::Phase::kUnloaded;
     }
-    const bool is_kept = std::exchange(key.was_used, false) || keeps_all || key.awaits_release ||
+    const bool is_kept = std::exchange(key.was_used, false) || key.awaits_release ||
                          key.lock.holder != nullptr || key.phase == WorkingKey::Phase::kLoading ||
                          key.phase == WorkingKey::Phase::kFailed || has_unapplied_effects(key);
     evict_at_us_ += key.lock.holder != nullptr ? kEvictionDelayPerLockUs : 0;

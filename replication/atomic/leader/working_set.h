@@ -200,9 +200,11 @@ class WorkingSet {
   /// Returns true if merge_partitions() should be called although no request is waiting, because
   /// reconciling a key would cost a round trip to a distant replica.
   bool merges_early() const;
-  /// Periodically evicts unused keys. Nothing is evicted if the cache is small relative to the
-  /// number of `queued` requests, which may be about to use those keys.
-  void tick(Now now, size_t queued);
+  bool is_eviction_due(Now now) const { return now.mono_us >= evict_at_us_; }
+  /// Spares the key in the next eviction, if it is cached.
+  void keep(const KeyRef& name);
+  /// Evicts the keys that have not been used since the last eviction.
+  void evict(Now now);
   bool is_writing_any(const std::function<bool(const KeyRef&)>& matches) const;
   bool empty() const { return keys_.empty(); }
 

@@ -235,8 +235,8 @@ bool ChangeRequests::enqueue(Pending pending) {
 Result<ConfigEdit> ChangeRequests::edit_for(const RingChange& change) const {
   const auto forms_another = [](const std::string& who) {
     return make_error("ERR " + who +
-                      " is waiting to form a different cluster; start it with an empty directory "
-                      "and a member of this cluster as its seed");
+                      " is waiting for a seed, or to form a different cluster; start it with an "
+                      "empty directory and a member of this cluster as its only seed");
   };
   if (change.is_datacenter) {
     if (change.kind == ChangeKind::kJoin && !admissions_.are_all_willing(change.node)) {
