@@ -68,6 +68,7 @@ struct ShardConfig {
   /// waiting and stores its hints locally.
   size_t settling_bytes_max = SIZE_MAX;
   /// The limit on peers' writes that wait for their keys to be loaded. Further ones are refused.
+  /// It also limits the log entries that a lagging follower keeps.
   size_t loading_bytes_max = SIZE_MAX;
 };
 

@@ -240,6 +240,7 @@
   X(full_replica_answers_peer, "a replica without room answers a fetch without a dropped entry")   \
   X(log_writes_obsolete, "a log writes discarded entries into a full storage queue")               \
   X(queue_keeps_all_keys, "a leader evicts no cached key while requests are queued")               \
+  X(slow_follower_takes_all, "a follower with a full storage queue takes entries of any size")     \
   X(full_replica_keeps_log, "a replica without room never erases its stored log")                  \
   X(full_replica_verifies_reads, "a replica without room waits for a check that it cannot finish") \
   X(outdated_late_reply_used, "a late reply is used although a later attempt may have executed")   \

@@ -50,6 +50,28 @@ TEST_F(Checkpoints, AFullStorageQueueGetsOneLogRecordAtATime) {
   EXPECT_EQ(world_.peer(3).stalled_log_writes.size(), 1U);
 }
 
+TEST_F(Checkpoints, AFollowerWithASlowDiskRefusesLargeEntriesAndCatchesUp) {
+  run(1, increment());
+  pass_ms(1000);
+  auto& peer = world_.peer(3);
+  peer.is_behind = peer.stalls_log = true;
+  std::string value;
+  for (int number = 0; number < 200; ++number) {
+    value = std::to_string(number) + std::string(200'000, 'v');
+    run(1, procedure({set(value)}));
+  }
+  size_t queued_bytes = 0;
+  for (const auto& [key, record, token] : peer.stalled_log_writes) {
+    queued_bytes += record.size();
+  }
+  EXPECT_GT(queued_bytes, 16'000'000U);
+  EXPECT_LT(queued_bytes, 20'000'000U);
+  peer.is_behind = peer.stalls_log = false;
+  peer.finish_log_writes();
+  pass_ms(5000);
+  EXPECT_TRUE(shown(stored(3)) == value);
+}
+
 TEST_F(Checkpoints, AFullStorageQueueGetsNoRecordsOfDiscardedEntries) {
   run(1, increment());
   pass_ms(1000);

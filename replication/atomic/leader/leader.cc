@@ -136,7 +136,8 @@ bool Leader::is_log_full(bool counts_fragments) const {
       bytes += entry->bytes() - (counts_fragments ? 0 : entry->fragment.bytes.size());
     }
   }
-  return entries.last().index - settled_ >= kTailEntriesMax || bytes >= kTailBytesMax;
+  return entries.last().index - settled_ >= kTailEntriesMax || bytes >= kTailBytesMax ||
+         log_.has_disk_backlog();
 }
 
 void Leader::run(Now now) {

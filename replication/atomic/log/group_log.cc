@@ -48,6 +48,16 @@ bool GroupLog::is_writable() const {
          !partitions().is_any_being_emptied && store_.pending_writes() < kLogBacklogMax;
 }
 
+bool GroupLog::has_disk_backlog() const {
+  return context_.core.ports.is_disk_behind() && store_.pending_bytes() > kLogBacklogBytesMax;
+}
+
+/// The leader waits for the followers that its majority needs, but not for a slower one.
+bool GroupLog::can_follow(const AppendRequest& leader) const {
+  const bool is_longer = leader.previous.index + leader.entries.size() > entries_.last().index;
+  return is_writable() && !(is_longer && has_disk_backlog());
+}
+
 bool GroupLog::can_execute() const {
   return is_writable() && partitions().are_all_serving && context_.core.knows_time;
 }

@@ -41,6 +41,10 @@ class GroupLog {
   bool is_recovering() const;
   /// Returns true if this replica can currently persist a vote or a log entry.
   bool is_writable() const;
+  /// Returns true if so much of the log waits for the disk that no entries may be added.
+  bool has_disk_backlog() const;
+  /// Returns false if this follower must refuse the leader's entries, and catch up later.
+  bool can_follow(const AppendRequest& leader) const;
   bool is_being_emptied() const { return partitions().is_any_being_emptied; }
   /// Returns true if this replica could execute requests as the leader.
   bool can_execute() const;

@@ -44,16 +44,24 @@ bool LogApplier::is_backlogged() const {
   if (context_.core.storage.is_deleting_only && applied_ < items_.size()) {
     return true;
   }
-  if (items_.size() <= kLogBacklogMax) {
-    return false;
-  }
   // The entries that have overtaken a slow one are kept too, but they wait only for a checkpoint.
+  // The first waiting entry may be of any size.
+  const size_t bytes_max = std::max(context_.core.config.loading_bytes_max, kTailBytesMax);
   size_t waiting = 0;
-  if (items_.size() - applied_ > kLogBacklogMax) {
-    for_each_unapplied([&waiting](const LogEntry&) { ++waiting; });
+  size_t waiting_bytes = 0;
+  if (items_.size() - applied_ > kLogBacklogMax || bytes_ > bytes_max) {
+    for (size_t offset = applied_; offset < items_.size(); ++offset) {
+      if (!items_[offset].is_applied && ++waiting > 1) {
+        waiting_bytes += items_[offset].bytes;
+      }
+    }
   }
-  return waiting > kLogBacklogMax || context_.core.ports.is_disk_behind() ||
-         items_.size() > 2 * kTailEntriesMax || bytes_ - items_.front().bytes > 4 * kTailBytesMax;
+  if (waiting > kLogBacklogMax || waiting_bytes > bytes_max) {
+    return true;
+  }
+  return items_.size() > kLogBacklogMax &&
+         (context_.core.ports.is_disk_behind() || items_.size() > 2 * kTailEntriesMax ||
+          bytes_ - items_.front().bytes > 4 * kTailBytesMax);
 }
 
 bool LogApplier::waits_for_disk() const {

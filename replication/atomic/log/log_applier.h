@@ -14,6 +14,9 @@ namespace kindred::atomic {
 /// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
 /// up later by anti-entropy.
 inline constexpr size_t kLogBacklogMax = 512;
+/// If a full storage queue holds this much of a log, a leader pauses and a follower refuses
+/// entries.
+inline constexpr size_t kLogBacklogBytesMax = size_t{16} << 20;
 /// The leader stops appending when this many entries or bytes have not yet been durably applied
 /// by a majority. They must last for as long as a checkpoint or one huge collection takes.
 inline constexpr size_t kTailEntriesMax = 8192;

@@ -227,7 +227,7 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   contact_us_ = now.mono_us;
   following_.probe = std::max(following_.probe, request.probe);
   std::optional<LogIndex> received;
-  if (log_.is_writable()) {
+  if (log_.can_follow(request)) {
     received = log_.follow(request, now);
     following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
     if (const LogIndex committed = log_.entries().committed().index;

@@ -129,6 +129,14 @@ bool LogStore::write(uint32_t slot, const LogRecord& record) {
   return status != StoreStatus::kFailed;
 }
 
+size_t LogStore::pending_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [token, record] : writes_) {
+    bytes += record.entry != nullptr ? record.entry->bytes() : 0;
+  }
+  return bytes;
+}
+
 void LogStore::on_stored(StoreToken token, bool ok) {
   if (auto finished = writes_.extract(token); !finished.empty()) {
     complete(std::move(finished.mapped()), ok);

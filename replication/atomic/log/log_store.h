@@ -44,6 +44,8 @@ class LogStore {
   /// The token of the oldest write in progress, or 0.
   StoreToken oldest_write() const { return writes_.empty() ? 0 : writes_.begin()->first; }
   size_t pending_writes() const { return writes_.size(); }
+  /// The size of the entries whose writes are in progress.
+  size_t pending_bytes() const;
 
  private:
   /// The slot for the record that holds only the vote and the truncation point, without an entry.

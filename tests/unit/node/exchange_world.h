@@ -94,6 +94,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
     return stays_dirty ? StoreStatus::kPending : StoreStatus::kDone;
   }
   void checkpoint() override { ++checkpoint_requests; }
+  bool is_disk_behind() override { return is_behind; }
   bool is_queue_near_reserve() override { return is_queue_full; }
   /// Simulates a full disk. Keys that were changed only in memory revert to their stored records.
   void fail_checkpoint();
@@ -146,6 +147,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   uint64_t checkpoint_requests = 0;
   std::vector<std::tuple<std::string, std::string, StoreToken>> stalled_log_writes;  // key, record
   bool is_queue_full = false;
+  bool is_behind = false;  // The storage queue is full, although the disk has room.
   Durability log_durability = Durability::kMemory;  // of the last log record
   uint64_t stores = 0;
   bool stalls_page_work = false;
