@@ -72,6 +72,22 @@ TEST_F(Checkpoints, AFollowerWithASlowDiskRefusesLargeEntriesAndCatchesUp) {
   EXPECT_TRUE(shown(stored(3)) == value);
 }
 
+TEST_F(Checkpoints, ALeaderWithASlowDiskStopsAppendingUntilItCatchesUp) {
+  auto& peer = world_.peer(1);
+  peer.is_behind = peer.stalls_log = true;
+  ClientToken last = 0;
+  for (int number = 0; number < 120; ++number) {
+    last = submit(1, procedure({set(std::to_string(number) + std::string(200'000, 'v'))}));
+    while (hop()) {
+    }
+  }
+  EXPECT_GT(peer.stalled_log_writes.size(), 80U);
+  EXPECT_LT(peer.stalled_log_writes.size(), 90U);
+  peer.is_behind = peer.stalls_log = false;
+  peer.finish_log_writes();
+  EXPECT_EQ(await(last).code, OutcomeCode::kOk);
+}
+
 TEST_F(Checkpoints, AFullStorageQueueGetsNoRecordsOfDiscardedEntries) {
   run(1, increment());
   pass_ms(1000);
