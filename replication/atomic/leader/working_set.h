@@ -201,9 +201,9 @@ class WorkingSet {
   /// reconciling a key would cost a round trip to a distant replica.
   bool merges_early() const;
   bool is_eviction_due(Now now) const { return now.mono_us >= evict_at_us_; }
-  /// Spares the key in the next eviction, if it is cached.
+  /// Marks a cached key as used, so that the next evict() keeps it in memory.
   void keep(const KeyRef& name);
-  /// Evicts the keys that have not been used since the last eviction.
+  /// Drops the keys that were not used since the last call from this cache. They remain stored.
   void evict(Now now);
   bool is_writing_any(const std::function<bool(const KeyRef&)>& matches) const;
   bool empty() const { return keys_.empty(); }

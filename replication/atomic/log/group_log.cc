@@ -52,7 +52,7 @@ bool GroupLog::has_disk_backlog() const {
   return context_.core.ports.is_disk_behind() && store_.pending_bytes() > kLogBacklogBytesMax;
 }
 
-/// The leader waits for the followers that its majority needs, but not for a slower one.
+/// The leader waits only for a majority, so a slower follower has to limit its own backlog.
 bool GroupLog::can_follow(const AppendRequest& leader) const {
   const bool is_longer = leader.previous.index + leader.entries.size() > entries_.last().index;
   return is_writable() && !(is_longer && has_disk_backlog());

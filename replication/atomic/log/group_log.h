@@ -41,7 +41,7 @@ class GroupLog {
   bool is_recovering() const;
   /// Returns true if this replica can currently persist a vote or a log entry.
   bool is_writable() const;
-  /// Returns true if so much of the log waits for the disk that no entries may be added.
+  /// Returns true if the storage queue is full and holds over kLogBacklogBytesMax of this log.
   bool has_disk_backlog() const;
   /// Returns false if this follower must refuse the leader's entries, and catch up later.
   bool can_follow(const AppendRequest& leader) const;

@@ -44,7 +44,7 @@ class LogStore {
   /// The token of the oldest write in progress, or 0.
   StoreToken oldest_write() const { return writes_.empty() ? 0 : writes_.begin()->first; }
   size_t pending_writes() const { return writes_.size(); }
-  /// The size of the entries whose writes are in progress.
+  /// Returns the total size of the log entries that are being written to the disk.
   size_t pending_bytes() const;
 
  private:
