@@ -87,9 +87,12 @@ class DiskSpaceTest(unittest.TestCase):
             self.ctl("compact")
         return written
 
-    def ctl(self, command, code=0):
-        done = subprocess.run([ctl_program(), "-p", str(self.cluster.ports[0]), command], text=True,
+    def run_ctl(self, command):
+        return subprocess.run([ctl_program(), "-p", str(self.cluster.ports[0]), command], text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
+
+    def ctl(self, command, code=0):
+        done = self.run_ctl(command)
         self.assertEqual(done.returncode != 0, code != 0, done.stdout)
         return " ".join(done.stdout.split())
 
@@ -179,7 +182,9 @@ class DiskSpaceTest(unittest.TestCase):
         written = self.fill(14_000)
         self.assertGreaterEqual(len(written), 14_000)
         self.assertIn("stores only deletions", self.cluster.nodes[0].log())
-        self.assertIn("node-1 has run out of disk space, but all keys", self.ctl("status", 1))
+        # The node's first compaction can free some space, until the hints have filled it again.
+        wait_until(lambda: "node-1 has run out of disk space, but all keys" in self.run_ctl("status").stdout,
+                   30, "the status names the full node")
         self.ctl("backup")
         wait_until(lambda: {one.dbsize() for one in self.clients} == {len(written) + 7}, 30, "DBSIZE skips the full node")
         send(client, [("DEL", key) for key in ["large", *written[:2000]]])
