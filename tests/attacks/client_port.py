@@ -4,12 +4,14 @@ import pathlib
 import statistics
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 
 import redis
 from harness.cluster import Cluster
 from harness.memory import resident_bytes
+from harness.process import Process, free_port
 from harness.wait import wait_for_time, wait_until
 
 ATTACKERS = pathlib.Path(__file__).resolve().parent / "attackers.py"
@@ -69,22 +71,22 @@ class Findings:
         self.grown_bytes = 0
         self.crowd = ""
 
-    def ratio(self):
-        without, with_attackers = (statistics.median(side) for side in zip(*self.p99_ms))
-        return with_attackers / without
+    def median_p99_ms(self):
+        """Returns the medians of all rounds, without and with attackers."""
+        return [statistics.median(side) for side in zip(*self.p99_ms)]
 
 
-def one_round(node, connections, seconds, findings):
-    client = redis.Redis(port=node.port, password=PASSWORD)
-    before = resident_bytes(node.pid)
-    calm = latencies_ms(node.port, seconds)
+def one_round(pid, port, connections, seconds, findings):
+    client = redis.Redis(port=port, password=PASSWORD)
+    before = resident_bytes(pid)
+    calm = latencies_ms(port, seconds)
     # All attackers connect before the measurement starts.
-    crowd = subprocess.Popen([sys.executable, ATTACKERS, str(node.port), str(connections),
+    crowd = subprocess.Popen([sys.executable, ATTACKERS, str(port), str(connections),
                               str(seconds + CONNECT_S)], text=True, stdout=subprocess.PIPE)
     try:
         wait_until(lambda: connected(client) > connections * 0.7, 60, "the attackers have connected")
-        under_attack = latencies_ms(node.port, seconds)
-        findings.grown_bytes = max(findings.grown_bytes, resident_bytes(node.pid) - before)
+        under_attack = latencies_ms(port, seconds)
+        findings.grown_bytes = max(findings.grown_bytes, resident_bytes(pid) - before)
         findings.crowd = crowd.communicate(timeout=60)[0].strip()
     finally:
         crowd.kill()
@@ -102,7 +104,23 @@ def attack(connections, seconds, rounds):
         node.start()
         node.wait_ready()
         for _ in range(rounds):
-            one_round(node, connections, seconds, findings)
+            one_round(node.pid, node.port, connections, seconds, findings)
     finally:
         cluster.destroy()
+    return findings
+
+
+def attack_redis(connections, seconds, rounds):
+    """Attacks Redis in the same way."""
+    findings, port = Findings(), free_port()
+    with tempfile.TemporaryDirectory() as folder:
+        server = Process("redis", ["redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "",
+                                   "--requirepass", PASSWORD], pathlib.Path(folder))
+        server.start()
+        try:
+            server.wait_for_log("Ready to accept connections", 30)
+            for _ in range(rounds):
+                one_round(server.pid, port, connections, seconds, findings)
+        finally:
+            server.kill()
     return findings

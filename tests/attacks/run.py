@@ -2,8 +2,10 @@
 """Attacks a cluster's ports: tests/attacks/run.py [--connections 2000] [--seconds 60]
 
 Unauthenticated connections flood the client port. The peer port then receives random, replayed and
-forged frames. The exit code is 0 if p99 latency at most doubled, the ring and data are unchanged,
-and memory stayed bounded. Run this on an idle machine.
+forged frames. The exit code is 0 if p99 latency is at most twice that of Redis under the same flood,
+the ring and data are unchanged, and memory stayed bounded. Redis is the reference because the
+attackers share the machine's cores, and so delay even a server that they do not attack. Run this on
+an idle machine.
 """
 
 import argparse
@@ -22,11 +24,14 @@ P99_RATIO_MAX = 2.0
 def attack_client_port(connections, seconds):
     found = client_port.attack(connections, seconds / (2 * ROUNDS), ROUNDS)
     bound = connections * client_port.BYTES_PER_ATTACKER + client_port.SLACK_BYTES
-    for calm, under_attack in found.p99_ms:
-        print(f"clients' p99: {calm:.2f} ms, with {connections} attackers {under_attack:.2f} ms")
-    print(f"ratio of the medians {found.ratio():.2f}, slowest answer {found.slowest_ms:.1f} ms; memory "
+    reference = client_port.attack_redis(connections, seconds / (2 * ROUNDS), ROUNDS)
+    for name, findings in ("Kindred", found), ("Redis", reference):
+        calm, under_attack = findings.median_p99_ms()
+        print(f"{name}: clients' p99 is {calm:.2f} ms, and {under_attack:.2f} ms with {connections} attackers")
+    ratio = found.median_p99_ms()[1] / reference.median_p99_ms()[1]
+    print(f"ratio to Redis {ratio:.2f}, slowest answer {found.slowest_ms:.1f} ms; memory "
           f"grew by {found.grown_bytes >> 20} MB of at most {bound >> 20}; {found.crowd}", flush=True)
-    return found.ratio() <= P99_RATIO_MAX and found.grown_bytes <= bound
+    return ratio <= P99_RATIO_MAX and found.grown_bytes <= bound
 
 
 def attack_peer_port(seconds):
@@ -42,10 +47,9 @@ def main():
     parser.add_argument("--connections", type=int, default=2000)
     parser.add_argument("--seconds", type=int, default=60, help="duration of the attack on each port")
     options = parser.parse_args()
-    held = attack_client_port(options.connections, options.seconds)
-    held = attack_peer_port(options.seconds) and held
-    print("held" if held else "DID NOT HOLD")
-    return 0 if held else 1
+    verdicts = [attack_client_port(options.connections, options.seconds), attack_peer_port(options.seconds)]
+    print(f"{verdicts.count(True)} passed, {verdicts.count(False)} failed")
+    return 0 if all(verdicts) else 1
 
 
 if __name__ == "__main__":
