@@ -241,6 +241,8 @@
   X(log_writes_obsolete, "a log writes discarded entries into a full storage queue")               \
   X(queue_keeps_all_keys, "a leader evicts no cached key while requests are queued")               \
   X(slow_follower_takes_all, "a follower with a full storage queue takes entries of any size")     \
+  X(slow_leader_appends, "a leader with a full storage queue appends entries of any size")         \
+  X(waiting_bytes_unlimited, "a follower keeps waiting entries of any size")                       \
   X(full_replica_keeps_log, "a replica without room never erases its stored log")                  \
   X(full_replica_verifies_reads, "a replica without room waits for a check that it cannot finish") \
   X(outdated_late_reply_used, "a late reply is used although a later attempt may have executed")   \

@@ -88,6 +88,27 @@ TEST_F(Checkpoints, ALeaderWithASlowDiskStopsAppendingUntilItCatchesUp) {
   EXPECT_EQ(await(last).code, OutcomeCode::kOk);
 }
 
+TEST_F(Checkpoints, AFollowerThatCannotApplyLargeEntriesDropsThemAndCatchesUp) {
+  core::ShardConfig config;
+  config.loading_bytes_max = size_t{1} << 20;
+  configure(config);
+  auto& peer = world_.peer(3);
+  peer.is_queue_full = peer.stalls_checkpoints = true;
+  std::string value;
+  uint64_t most_entries = 0;
+  for (int number = 0; number < 400; ++number) {
+    value = std::to_string(number) + std::string(250'000, 'v');
+    run(1, procedure({set(value)}));
+    pass_ms(10);
+    most_entries = std::max(most_entries, shard(3).log_entries());
+  }
+  EXPECT_GT(most_entries, 250U);
+  EXPECT_LT(most_entries, 300U);  // 64 MB hold 268 entries.
+  peer.is_queue_full = peer.stalls_checkpoints = false;
+  pass_ms(5000);
+  EXPECT_TRUE(shown(stored(3)) == value);
+}
+
 TEST_F(Checkpoints, AFullStorageQueueGetsNoRecordsOfDiscardedEntries) {
   run(1, increment());
   pass_ms(1000);
