@@ -80,11 +80,11 @@ def one_round(pid, port, connections, seconds, findings):
     client = redis.Redis(port=port, password=PASSWORD)
     before = resident_bytes(pid)
     calm = latencies_ms(port, seconds)
-    # All attackers connect before the measurement starts.
+    # The attackers connect before the measurement starts. At any time, up to a third have been disconnected.
     crowd = subprocess.Popen([sys.executable, ATTACKERS, str(port), str(connections),
                               str(seconds + CONNECT_S)], text=True, stdout=subprocess.PIPE)
     try:
-        wait_until(lambda: connected(client) > connections * 0.7, 60, "the attackers have connected")
+        wait_until(lambda: connected(client) > connections * 0.6, 60, "the attackers have connected")
         under_attack = latencies_ms(port, seconds)
         findings.grown_bytes = max(findings.grown_bytes, resident_bytes(pid) - before)
         findings.crowd = crowd.communicate(timeout=60)[0].strip()
