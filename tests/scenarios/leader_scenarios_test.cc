@@ -264,10 +264,8 @@ TEST_F(Leader, QueuedRequestsDoNotKeepOtherKeysInMemory) {
     pass_ms(10);
     return has_loaded;
   };
-  procedure_ending_ = Procedure::Status::kSuspended;
+  shard(1).pause_procedures({1, 2, 3, 4, 5});  // The procedure stays in the queue.
   submit(4, procedure({increment()}));
-  pass_ms(10);
-  submit(5, increment());
   run(1, increment(kOther));
   pass_ms(10);
   EXPECT_FALSE(must_load_other_key());
