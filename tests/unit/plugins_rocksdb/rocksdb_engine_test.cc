@@ -85,7 +85,7 @@ TEST_F(RocksdbEngineTest, CompactionOfTwoDistantKeysNeedsLittleSpace) {
 }
 
 TEST_F(RocksdbEngineTest, NonBlockingReadUsesTheKernelsCacheButNotTheDisk) {
-  const OpenedEngine opened = open_rocksdb_engine(options_);
+  OpenedEngine opened = open_rocksdb_engine(options_);
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();
   WriteBatch loaded;
   loaded.put("cached", std::string(50'000, 'c'));
@@ -96,6 +96,9 @@ TEST_F(RocksdbEngineTest, NonBlockingReadUsesTheKernelsCacheButNotTheDisk) {
                     return !batch->empty();
                   })
                   .ok());
+  ASSERT_TRUE(opened.engine->close().ok());  // Loading fills the block cache in RocksDB 9.
+  opened = open_rocksdb_engine(options_);
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
   std::string value;
   ASSERT_TRUE(opened.engine->get("d", &value).not_found());  // This opens the table file.
 
