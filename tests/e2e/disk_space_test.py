@@ -183,9 +183,10 @@ class DiskSpaceTest(unittest.TestCase):
         self.assertGreaterEqual(len(written), 14_000)
         self.assertIn("stores only deletions", self.cluster.nodes[0].log())
         # The node's first compaction can free some space, until the hints have filled it again.
-        status = wait_until(lambda: (done := self.run_ctl("status")).returncode != 0 and done.stdout,
-                            30, "the status reports a problem")
-        self.assertIn("node-1 has run out of disk space, but all keys", status)
+        message = "node-1 has run out of disk space, but all keys"
+        status = wait_until(lambda: message in (done := self.run_ctl("status")).stdout and done,
+                            30, "the status names the full node")
+        self.assertNotEqual(status.returncode, 0)
         self.ctl("backup")
         wait_until(lambda: {one.dbsize() for one in self.clients} == {len(written) + 7}, 30, "DBSIZE skips the full node")
         send(client, [("DEL", key) for key in ["large", *written[:2000]]])
