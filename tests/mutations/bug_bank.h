@@ -240,6 +240,8 @@
   X(full_replica_answers_peer, "a replica without room answers a fetch without a dropped entry")   \
   X(log_writes_obsolete, "a log writes discarded entries into a full storage queue")               \
   X(queue_keeps_all_keys, "a leader evicts no cached key while requests are queued")               \
+  X(queued_keys_evicted, "a leader evicts the cached keys of queued requests")                     \
+  X(slow_follower_refuses_all, "a follower with a full storage queue refuses heartbeats")          \
   X(slow_follower_takes_all, "a follower with a full storage queue takes entries of any size")     \
   X(slow_leader_appends, "a leader with a full storage queue appends entries of any size")         \
   X(waiting_bytes_unlimited, "a follower keeps waiting entries of any size")                       \

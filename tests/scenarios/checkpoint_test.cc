@@ -72,6 +72,25 @@ TEST_F(Checkpoints, AFollowerWithASlowDiskRefusesLargeEntriesAndCatchesUp) {
   EXPECT_TRUE(shown(stored(3)) == value);
 }
 
+TEST_F(Checkpoints, AFollowerWithASlowDiskStillAcceptsHeartbeats) {
+  auto& peer = world_.peer(3);
+  peer.stalls_log = true;
+  for (int number = 0; number < 100; ++number) {
+    run(1, procedure({set(std::to_string(number) + std::string(200'000, 'v'))}));
+  }
+  pass_ms(10);
+  peer.is_behind = true;
+  std::set<AppendReply::Status> answers;
+  world_.observe = [&answers](NodeId from, const Message& message) {
+    if (const auto* reply = leader_body<AppendReply>(message); reply != nullptr && from == 3) {
+      answers.insert(reply->status);
+    }
+  };
+  pass_ms(1000);
+  world_.observe = nullptr;
+  EXPECT_EQ(answers, std::set{AppendReply::Status::kOk});
+}
+
 TEST_F(Checkpoints, ALeaderWithASlowDiskStopsAppendingUntilItCatchesUp) {
   auto& peer = world_.peer(1);
   peer.is_behind = peer.stalls_log = true;

@@ -273,5 +273,21 @@ TEST_F(Leader, QueuedRequestsDoNotKeepOtherKeysInMemory) {
   EXPECT_TRUE(must_load_other_key());
 }
 
+TEST_F(Leader, AQueuedRequestKeepsItsOwnKeysInMemory) {
+  run(1, increment());
+  declared_keys_ = {get().key};
+  shard(1).pause_procedures({1, 2, 3, 4, 5});
+  const ClientToken queued = submit(4, procedure({increment()}));
+  pass_ms(500);
+  delay([](const Message&) { return true; });  // No entry commits, so only the executor loads.
+  world_.pending_loads_of_100 = 100;
+  world_.loads_under_way_max = 0;
+  shard(1).resume_procedures();
+  pass_ms(10);
+  EXPECT_EQ(world_.loads_under_way_max, 0U);
+  heal();
+  EXPECT_EQ(await(queued).integer, 2);
+}
+
 }  // namespace
 }  // namespace kindred::leader_test

@@ -21,12 +21,15 @@ class ListedProcedure final : public Procedure {
   static constexpr int64_t kGivenBack = -1;
 
   ListedProcedure(std::vector<Operation> operations, const Status* ending,
-                  ProcedurePosition position = {})
-      : operations_(std::move(operations)), ending_(ending), position_(position) {}
+                  ProcedurePosition position = {}, std::vector<KeyRef> declared = {})
+      : operations_(std::move(operations)),
+        ending_(ending),
+        position_(position),
+        declared_(std::move(declared)) {}
 
   ProcedurePosition position() const override { return position_; }
   void give_back(Outcome* outcome) override { outcome->integer = kGivenBack; }
-  std::span<const KeyRef> declared_keys() const override { return {}; }
+  std::span<const KeyRef> declared_keys() const override { return declared_; }
   Status resume(ProcedureKeys& keys, Outcome* outcome) override {
     for (; next_ < operations_.size(); ++next_) {
       if (!keys.open(operations_[next_].key)) {
@@ -48,6 +51,7 @@ class ListedProcedure final : public Procedure {
   std::vector<Operation> operations_;
   const Status* ending_;
   ProcedurePosition position_;
+  std::vector<KeyRef> declared_;
   size_t next_ = 0;
   Outcome last_;
 };
@@ -92,7 +96,7 @@ class ShardCluster : public testing::Test {
     world_.make_procedure = [this](const Operation& request) {
       const size_t number = std::stoul(std::string(request.value.bytes()));
       return std::make_unique<ListedProcedure>(procedures_[number], &procedure_ending_,
-                                               procedure_position_);
+                                               procedure_position_, declared_keys_);
     };
     return modify(Modification::kProcedure, std::to_string(procedures_.size() - 1), home_key);
   }
@@ -178,6 +182,7 @@ class ShardCluster : public testing::Test {
 
   Procedure::Status procedure_ending_ = Procedure::Status::kCommit;
   ProcedurePosition procedure_position_;
+  std::vector<KeyRef> declared_keys_;  ///< The keys that every procedure declares.
   exchange_test::World world_;
 
  private:
