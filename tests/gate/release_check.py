@@ -51,7 +51,7 @@ TOOLS = {
 DIFFERENTIAL_MODES = ("", "--resp 3", "--scripted", "--functions", "--large", "--databases", "--events", "--watched",
                       "--nodes 3 --engine rocksdb")
 ENDURANCE_RUNS = ("counters", "locks", "queue", "transactions", "datacenters", "counter-outage", "churn",
-                  "large-requests", "memory", "restore", "follow", "round-trip", "restart", "nodes", "crashes", "soak")
+                  "large-requests", "memory", "restore", "follow", "round-trip", "restart", "nodes", "crashes")
 
 
 @dataclasses.dataclass
@@ -90,8 +90,8 @@ CHECKS = {
     "programs": campaign("tests/programs", "./kindred programs"),
     "attacks": campaign("tests/attacks", f"{PYTHON} tests/attacks/run.py"),
     "chaos": campaign("tests/chaos", "./kindred chaos"),
-    **{f"endure-{name}": campaign("tests/endure tests/programs examples", f"./kindred endure {name}")
-       for name in ENDURANCE_RUNS},
+    **{f"endure-{name}": campaign("tests/endure examples", f"./kindred endure {name}") for name in ENDURANCE_RUNS},
+    "endure-soak": campaign("tests/endure tests/programs examples", "./kindred endure soak"),
     "installation": campaign("tests/deploy conf kindred", "./kindred package", f"{PYTHON} tests/deploy/installation.py"),
     **{f"readme-{suite}": campaign("tests conf kindred", f"{PYTHON} tests/deploy/installation.py --from-source {suite}")
        for suite in ("bookworm", "trixie")},

@@ -8,6 +8,10 @@ const { RateLimiterRedis } = require("rate-limiter-flexible");
 const { run } = require("./rounds");
 
 const TRANSIENT = /^(NOQUORUM|NOREPLICAS|TRYAGAIN|LOADING)|max retries per request|aborted due to connection close/;
+// A transaction fails with EXECABORT if one of its commands, or EXEC itself, was refused.
+const isTransient = (error) => error.previousErrors?.length
+  ? error.previousErrors.every(isTransient)
+  : TRANSIENT.test(error.message.replace("EXECABORT Transaction discarded because of: ", ""));
 const WINDOW_S = 10;
 const tell = (error) => console.log(`error ${error.message}`);
 
@@ -18,7 +22,7 @@ async function repeat(word, step) {
       await step(number);
       console.log(`${word} ${number}`);
     } catch (error) {
-      if (!TRANSIENT.test(error.message)) throw error;
+      if (!isTransient(error)) throw error;
       console.log(`error ${error.message}\nunsure ${number}`);
     }
     await pace;
