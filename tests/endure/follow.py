@@ -38,14 +38,16 @@ def main():
     parser.add_argument("--rate", type=int, default=1000, help="writes per second (default 1000)")
     parser.add_argument("--live-compare", action="store_true", help="also compare while the writes continue")
     options = parser.parse_args()
-    with Cluster(3, {"storage-engine": "rocksdb"}) as cluster:
+    with Cluster(3, {"storage-engine": "rocksdb"}) as cluster, contextlib.ExitStack() as processes:
         node = cluster.nodes[0]
         source = Source(node.folder.parent, program=options.source)
+        processes.callback(source.kill)
         with timed(f"created {options.keys} keys"):
             fill(source.port, options.keys)
         with writing(source.port, options.keys, options.rate):
             with timed("loaded the snapshot"):
                 tool = Import(node.folder.parent, source.port, node.port, timeout_s=3600)
+                processes.callback(tool.kill)
                 tool.expect("Loaded a snapshot")
             with timed("caught up"):
                 tool.expect("Caught up")

@@ -50,8 +50,9 @@ TOOLS = {
 }
 DIFFERENTIAL_MODES = ("", "--resp 3", "--scripted", "--functions", "--large", "--databases", "--events", "--watched",
                       "--nodes 3 --engine rocksdb")
-ENDURANCE_RUNS = ("counters", "locks", "queue", "transactions", "datacenters", "counter-outage", "churn",
-                  "large-requests", "memory", "restore", "follow", "round-trip", "restart", "nodes", "crashes")
+ENDURANCE_WORKLOADS = ("counters", "locks", "queue", "transactions")  # These share one script.
+ENDURANCE_SCRIPTS = ("datacenters", "counter-outage", "churn", "large-requests", "memory", "restore", "follow",
+                     "round-trip", "restart", "nodes", "crashes", "soak")
 
 
 @dataclasses.dataclass
@@ -68,6 +69,14 @@ def run_commands(commands, log):
 
 def campaign(folders, *commands):
     return Check(functools.partial(run_commands, commands), (*PRODUCT, "tests/harness", *folders.split()))
+
+
+def endurance(name):
+    """A run does not depend on the scripts of other runs, unless it imports them."""
+    shared = ("tests/endure/churn.py", "tests/programs") if name == "soak" else ()
+    others = (f"tests/endure/{other.replace('-', '_')}.py" for other in ENDURANCE_SCRIPTS if other != name)
+    inputs = ["tests/endure", "examples", *shared, *(f":!{script}" for script in others if script not in shared)]
+    return campaign(" ".join(inputs), f"./kindred endure {name}")
 
 
 def redis_suite(log):
@@ -90,8 +99,7 @@ CHECKS = {
     "programs": campaign("tests/programs", "./kindred programs"),
     "attacks": campaign("tests/attacks", f"{PYTHON} tests/attacks/run.py"),
     "chaos": campaign("tests/chaos", "./kindred chaos"),
-    **{f"endure-{name}": campaign("tests/endure examples", f"./kindred endure {name}") for name in ENDURANCE_RUNS},
-    "endure-soak": campaign("tests/endure tests/programs examples", "./kindred endure soak"),
+    **{f"endure-{name}": endurance(name) for name in (*ENDURANCE_WORKLOADS, *ENDURANCE_SCRIPTS)},
     "installation": campaign("tests/deploy conf kindred", "./kindred package", f"{PYTHON} tests/deploy/installation.py"),
     **{f"readme-{suite}": campaign("tests conf kindred", f"{PYTHON} tests/deploy/installation.py --from-source {suite}")
        for suite in ("bookworm", "trixie")},
