@@ -46,8 +46,11 @@ class EvictionCase(unittest.TestCase):
             pipeline.set(key, VALUE, **options)
         pipeline.execute()
 
+    def usages(self):
+        return {client.info("memory")["live_data_bytes"] for client in self.clients}
+
     def usage(self):
-        return max(client.info("memory")["live_data_bytes"] for client in self.clients)
+        return max(self.usages())
 
     def shrink(self, limit):
         self.client.config_set("maxmemory", limit)
@@ -156,6 +159,8 @@ class RestartTest(EvictionCase):
         self.client.setrange("split", 100_000, "x" * 50_000)
         self.client.xadd("stream", {"a": "b"})
         self.connect(1, db=2).rpush("list", "a", "b")
+        # A follower applies a write after it is acknowledged, so at first no node may count all keys.
+        wait_until(lambda: len(self.usages()) == 1, TIMEOUT_S, "the followers")
         expected = self.usage()
         self.assertGreater(expected, 108_000)
         self.client.set("expiring", VALUE, px=50)
