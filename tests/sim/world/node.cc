@@ -376,13 +376,13 @@ void SimNode::report_storage_state(StorageFault storage_fault) {
   }
 }
 
-/// Reverts the visible record to the logged one after a failed store.
+/// Reverts the visible record to the logged one after a failed store. Like the server's StateStore,
+/// it tells the shard, which would otherwise not learn of a store that has no token.
 void SimNode::revert(uint32_t disk_index) {
   DiskKey& kept = disk_.at(disk_index);
   const KeyRef key = key_at(disk_index);
   const std::string lost_bytes = kept.visible.stored();
   const std::string shown_bytes = kept.logged.stored();
-  const bool is_paged = kept.visible.file != nullptr || kept.logged.file != nullptr;
   if (disk_.target_of(disk_index) == 0 && !disk_.is_internal(disk_index)) {
     shard_of_partition(key.partition)
         .note_reverted(disk_.key_of(disk_index), kept.visible.seen_writes);
@@ -390,8 +390,7 @@ void SimNode::revert(uint32_t disk_index) {
   kept.visible = kept.logged;
   State lost;
   State shown;
-  if ((is_paged || disk_.target_of(disk_index) != 0) && !disk_.is_internal(disk_index) &&
-      record::decode_record(key, lost_bytes, &lost) &&
+  if (!disk_.is_internal(disk_index) && record::decode_record(key, lost_bytes, &lost) &&
       record::decode_record(key, shown_bytes, &shown)) {
     shard_of_partition(key.partition).lost(disk_index, lost, shown);
   }
