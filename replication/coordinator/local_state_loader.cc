@@ -141,6 +141,10 @@ ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
   return own;
 }
 
+bool LocalStateLoader::has_kept_write(const CoordinatedOp& op) const {
+  return core::has_kept_writes(actor(op), op.write.dot.actor);
+}
+
 core::Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
                                      Durability durability) const {
   core::Ack ack = core_.topology.ack_of(target, op.key.partition(), durability);

@@ -63,6 +63,8 @@ class LocalStateLoader {
   ActorId actor(const CoordinatedOp& op) const;
   /// Like actor(), but creates an actor for a hint that has none yet.
   ActorId actor_to_write(const CoordinatedOp& op);
+  /// Returns false if this node may have lost the write that it stored for the request.
+  bool has_kept_write(const CoordinatedOp& op) const;
   /// Returns what the local replica's log contributes to the acknowledgement of a write: the
   /// election term, and the key's newest version in unapplied log entries. `written` is the write's
   /// highest timestamp.

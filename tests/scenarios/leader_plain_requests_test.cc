@@ -531,5 +531,65 @@ TEST_F(SplitStrings, AReplicaThatMissedTheSplitCatchesUp) {
   expect_after_healing(value_ + "abc");
 }
 
+/// Every replica takes a new actor at each epoch of a key migration, even for keys that stay in
+/// place. The parameter is the number of epochs that begin while a write is in flight.
+class WriteBesideMigration : public LeaderCluster, public testing::WithParamInterface<int> {
+ protected:
+  void migrate_other_keys() {
+    world_.cluster_config.key_migration.phase = membership::KeyMigration::Phase::kMigrating;
+    for (int epochs = 0; epochs < GetParam(); ++epochs) {
+      advance_epoch();
+    }
+  }
+};
+
+TEST_P(WriteBesideMigration, Succeeds) {
+  Operation put = set("put", kOther);
+  put.kind = OpKind::kPut;
+  const ClientToken tokens[] = {submit(2, set("set")), submit(3, put)};
+  migrate_other_keys();
+  for (const ClientToken token : tokens) {
+    EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  }
+  EXPECT_EQ(read(1), "set");
+  EXPECT_EQ(read(1, kOther), "put");
+}
+
+TEST_P(WriteBesideMigration, LeavesAHintForAnUnresponsiveReplica) {
+  isolate(3);
+  const ClientToken token = submit(2, set("v"));
+  migrate_other_keys();
+  EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  const auto has_hint = [](const auto& peer) { return peer->shard().hints().pending_count() != 0; };
+  EXPECT_TRUE(run_until([&] { return std::ranges::any_of(world_.peers, has_hint); }));
+}
+
+TEST_P(WriteBesideMigration, IsRepeatedAboveANewerVersion) {
+  // With W below a majority, the coordinator repeats the SET without a leader.
+  world_.cluster_config.replicas = kNodes;
+  world_.set_owners({1, 2, 3, 4, 5});
+  advance_epoch();
+  isolate(2);
+  world_.now.cluster_ms += 500;
+  run(3, set("earlier"));
+  world_.now.cluster_ms -= 500;
+  heal();
+  const ClientToken token = submit(2, set("later"));
+  migrate_other_keys();
+  EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  EXPECT_EQ(total(&core::ShardMetrics::restamped_writes), 1U);
+  EXPECT_EQ(shown(stored(3)), "later");
+}
+
+TEST_P(WriteBesideMigration, FailsIfItsCoordinatorHasLostData) {
+  const ClientToken token = submit(2, set("v"));
+  migrate_other_keys();
+  world_.peer(2).refuses_stores = true;
+  EXPECT_NE(await(submit(2, set("refused", kOther))).code, OutcomeCode::kOk);
+  EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
+INSTANTIATE_TEST_SUITE_P(Epochs, WriteBesideMigration, testing::Values(0, 1, 3));
+
 }  // namespace
 }  // namespace kindred::leader_test

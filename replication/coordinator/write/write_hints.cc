@@ -222,7 +222,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   write.waiting.insert(write.waiting.end(), write.refused.begin(), write.refused.end());
   write.refused.clear();
   const bool holds_write =
-      op.fallback_for != 0 || (write.dot.actor == parts_.own.actor(op) && !parts_.own.is_lost(op));
+      op.fallback_for != 0 || (parts_.own.has_kept_write(op) && !parts_.own.is_lost(op));
   if (is_settled(op) || !holds_write) {
     return parts_.requests.free(op);
   }

@@ -402,12 +402,11 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     write.order.add(ack);
   }
   note_answer(*op, from, ack, now);
-  // A replica takes a new writer id (actor) when it may have lost data, so fail the write if the id
-  // has changed. Fallback nodes skip this check, because a hint's actor is also dropped after
-  // successful delivery.
+  // Fallback nodes cannot tell from their writer id (actor) that they have lost the write, because
+  // a hint's actor is also dropped after successful delivery.
   const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
   const bool actor_ended = own_failure || (op->fallback_for == 0 && write.dot.actor != 0 &&
-                                           write.dot.actor != parts_.own.actor(*op));
+                                           !parts_.own.has_kept_write(*op));
   if (actor_ended && op->kind != OpKind::kWaitForReplicas) {
     return fail(*op, OutcomeCode::kNoQuorumWrite, op->quorum.write.needed, write.acks.size(), now);
   }
@@ -631,7 +630,7 @@ void Writes::apply_again(Op& op, core::LocalKeyState& held, Now now) {
   const bool is_handing_off = op.fallback_for == 0 && core_.replicas.at(op.key.partition()).state ==
                                                           core::ReplicaState::kHandingOff;
   const core::KeyStats before = held.stats();
-  const Stamp stamp = actor != write.dot.actor || is_handing_off
+  const Stamp stamp = !parts_.own.has_kept_write(op) || is_handing_off
                           ? 0
                           : core_.stamp(now, op.key.partition(), state, write.highest.stamp);
   if (stamp == 0) {
@@ -787,8 +786,7 @@ void Writes::load_to_send(Op& op, bool is_committed, Now now) {
 void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_committed, Now now) {
   const State& state = held.state;
   const core::LocalReplica& replica = core_.replicas.at(op.key.partition());
-  if (op.kind != OpKind::kWaitForReplicas &&
-      !core::has_kept_writes_of(replica, op.write.dot.actor)) {
+  if (op.kind != OpKind::kWaitForReplicas && !parts_.own.has_kept_write(op)) {
     return fail_unknown(op, now);
   }
   op.write.phase = Phase::kSent;

@@ -144,9 +144,14 @@ constexpr ActorId successor_of(ActorId actor) {
   return make_actor(actor, std::rotr(next, kToLowBits));
 }
 
-/// Returns false if the replica may have lost writes that it stored under the writer id `actor`.
-inline bool has_kept_writes_of(const LocalReplica& replica, ActorId actor) {
-  return replica.actor == actor || replica.actor == successor_of(actor);
+/// Returns false if a writer whose id is now `current` may have lost what it stored as `earlier`.
+constexpr bool has_kept_writes(ActorId current, ActorId earlier) {
+  // Each epoch of a key migration takes one step, and no write lasts for this many epochs.
+  constexpr int kStepsMax = 256;
+  for (int step = 0; step < kStepsMax && earlier != current; ++step) {
+    earlier = successor_of(earlier);
+  }
+  return earlier == current;
 }
 
 /// The keys that are neither deleted nor expired, and their size according to live_bytes_of().
