@@ -6,7 +6,8 @@ import redis
 
 from harness.clients import connect
 from harness.cluster import Cluster
-from harness.memory import peak_resident_bytes
+from harness.memory import peak_resident_bytes, resident_bytes
+from harness.wait import wait_until
 
 MB = 1 << 20
 # `s` is a string of 1 MB, and `t` names it 3,000 times.
@@ -44,6 +45,11 @@ class ScriptMemory(unittest.TestCase):
     def growth_mb(self):
         return (peak_resident_bytes(self.node.pid) - self.bytes_before) // MB
 
+    def has_released_memory(self):
+        """The allocator keeps freed pages for about a second, which would add to the next script's peak."""
+        self.client.memory_purge()
+        return resident_bytes(self.node.pid) - self.bytes_before < 64 * MB
+
     def test_cjson_instances_keep_no_buffers(self):
         self.assertEqual(self.client.eval(
             "local s, t = ('x'):rep(150000), {} for i = 1, 3000 do "
@@ -63,6 +69,7 @@ class ScriptMemory(unittest.TestCase):
                 self.assertEqual(self.client.eval("return redis.call('DEL', KEYS[1])", 1, "key"), 0)
                 # The Lua heap and the reply have 256 MB each, and a buffer is copied when it grows.
                 self.assertLess(self.growth_mb(), 3 * 256)
+                wait_until(self.has_released_memory, 30, "the script's memory is released")
 
     def test_a_function_over_the_limit_applies_nothing(self):
         self.client.function_load(
