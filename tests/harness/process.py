@@ -10,12 +10,11 @@ import signal
 import socket
 import subprocess
 import tempfile
-import weakref
 
 from harness.wait import wait_until
 
 STOP_TIMEOUT_S = 30
-_alive = weakref.WeakSet()
+_alive = set()
 _given_out = set()
 
 
