@@ -157,22 +157,6 @@ void Coordinator::tick(Now now) {
   parts_.leaderless.run(now);
 }
 
-/// Returns the deadline that follows from the reports of busy nodes, or 0 if none applies.
-uint64_t Coordinator::busy_deadline_us(const CoordinatedOp& op) const {
-  if (op.spec.timeout_ms != 0) {
-    return 0;  // The client has chosen how long to wait.
-  }
-  const auto start_for = [&](const auto& nodes) {
-    return core_.peers.timeout_start_us({nodes.data(), nodes.size()}, op.started_us);
-  };
-  const WriteState& write = op.write;
-  const bool awaits_acks = op.stage == Stage::kWriting && !write.waiting.empty();
-  const uint64_t start_us = awaits_acks
-                                ? std::max(start_for(write.waiting), start_for(write.refused))
-                                : core_.peers.timeout_start_us(op.key.partition(), op.started_us);
-  return start_us > op.started_us ? start_us + core_.topology.request_timeout_us() : 0;
-}
-
 void Coordinator::on_due(uint64_t id, Now now) {
   CoordinatedOp* op = parts_.requests.find(id);
   if (op == nullptr) {
@@ -181,9 +165,8 @@ void Coordinator::on_due(uint64_t id, Now now) {
   if (now.mono_us < op->deadline_us) {
     return on_timer(*op, /*is_due=*/false, now);
   }
-  if (const uint64_t due_us = busy_deadline_us(*op); now.mono_us < due_us) {
-    op->deadline_us = due_us;
-    parts_.requests.wake_at(*op, due_us);
+  parts_.requests.extend_while_busy(*op, now);
+  if (now.mono_us < op->deadline_us) {
     return on_timer(*op, /*is_due=*/false, now);  // This timer may also have been set for a retry.
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;

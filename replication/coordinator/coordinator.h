@@ -68,7 +68,6 @@ class Coordinator {
 
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   QuorumScope scope_of(const Origin& origin, const Operation& operation) const;
-  uint64_t busy_deadline_us(const CoordinatedOp& op) const;
   void on_due(uint64_t id, Now now);
   void on_timer(CoordinatedOp& op, bool is_due, Now now);
 

@@ -189,6 +189,7 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   ++(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.keep(operation);
+  parts_.requests.extend_while_busy(op, now);
   atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.after =
       op.pipeline.before != nullptr ? op.pipeline.before->leader_sequence : 0;
@@ -223,6 +224,7 @@ void LeaderRequests::send_write(CoordinatedOp& op, Purpose purpose, Operation se
   set.kind = OpKind::kSet;
   set.key = op.key.ref();
   set.quorum = op.spec;
+  parts_.requests.extend_while_busy(op, now);
   atomic::Forwarder::Submission submission = submission_of(core_, op, set);
   submission.message.purpose = purpose;
   submission.message.dot = dot;
@@ -264,6 +266,7 @@ void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
   op.epoch = write.epoch;
   op.spec = {};
   op.quorum = {};  // The write has met its own.
+  op.started_us = now.mono_us;
   op.deadline_us = core_.peers.deadline_after(now.mono_us);
   op.write.dot = dot;
   parts_.requests.pipelines().enter_confirmation(op, write);
@@ -296,6 +299,7 @@ void LeaderRequests::on_result(CoordinatedOp& op, Result result, const Outcome* 
   if (result == Result::kRegrouped) {
     restart_timeout(core_, op, now);
   }
+  parts_.requests.extend_while_busy(op, now);
   // A read can be repeated unless it would then see a later write of its own pipeline.
   const bool is_repeatable =
       op.kind == OpKind::kRead && !op.pipeline.is_overtaken &&

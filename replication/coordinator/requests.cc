@@ -21,6 +21,25 @@ void Requests::renew(CoordinatedOp& op) {
   deadlines_.add(op.id, op.deadline_us);
 }
 
+void Requests::extend_while_busy(CoordinatedOp& op, Now now) {
+  const uint64_t timeout_us = core_.topology.request_timeout_us();
+  if (op.spec.timeout_ms != 0 || now.mono_us < op.started_us + timeout_us / 20) {
+    return;  // The client has chosen how long to wait, or there is next to nothing to add.
+  }
+  const auto start_for = [&](const auto& nodes) {
+    return core_.peers.timeout_start_us({nodes.data(), nodes.size()}, op.started_us);
+  };
+  const WriteState& write = op.write;
+  const bool awaits_acks = op.stage == CoordinatedOp::Stage::kWriting && !write.waiting.empty();
+  const uint64_t start_us = awaits_acks
+                                ? std::max(start_for(write.waiting), start_for(write.refused))
+                                : core_.peers.timeout_start_us(op.key.partition(), op.started_us);
+  if (start_us > op.started_us && start_us + timeout_us > op.deadline_us) {
+    op.deadline_us = start_us + timeout_us;
+    wake_at(op, op.deadline_us);
+  }
+}
+
 Origin Requests::claim_reply(CoordinatedOp& op) {
   KINDRED_ASSERT(!op.has_replied, "A request gets only one reply.");
   op.has_replied = true;

@@ -444,6 +444,48 @@ TEST_F(BusyReplicas, ReplicaThatHasAnsweredDoesNotProlongAWrite) {
   EXPECT_TRUE(is_answered(token));
 }
 
+TEST_F(BusyReplicas, ReportsBeforeAReplicasAnswerStillCount) {
+  delay_replica_answers();
+  break_link(1, 3);
+  Operation write = set("a");
+  write.quorum.w = 3;
+  const ClientToken token = submit(1, write);
+  stay_busy(2, 900);
+  heal();
+  pass_ms(900);
+  EXPECT_FALSE(is_answered(token));
+  pass_ms(150);
+  EXPECT_TRUE(is_answered(token));
+}
+
+TEST_F(BusyReplicas, ReportsWhileAWriteLoadsItsKeyStillCount) {
+  delay_replica_answers();
+  world_.pending_loads_of_100 = 100;
+  const ClientToken token = submit(1, set("a"));
+  ASSERT_NE(world_.loads_under_way, 0U);
+  world_.now.mono_us += 900'000;
+  shard(1).note_busy(1, world_.now);
+  pass_ms(300);
+  heal();
+  EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+}
+
+TEST_F(BusyReplicas, ReportsBeforeAWriteAsksItsLeaderStillCount) {
+  delay([](const Message& message) { return std::holds_alternative<ReplicateAck>(message); });
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 1 && std::holds_alternative<Replicate>(message);
+  };
+  const ClientToken token = submit(2, set("a"));
+  pass_ms(900);
+  heal();
+  delay([](const Message& message) { return leader_body<ExecuteReply>(message) != nullptr; });
+  pass_ms(10);  // The write now has its quorum, and waits briefly for the leader's acknowledgement.
+  shard(2).note_busy(1, world_.now);
+  pass_ms(300);
+  heal();
+  EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+}
+
 TEST_F(BusyReplicas, ExplicitTimeoutIsKept) {
   delay_replica_answers();
   Operation read = get();

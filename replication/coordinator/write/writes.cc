@@ -275,6 +275,7 @@ Replicate Writes::message(const Op& op, std::string_view record) const {
 void Writes::replicate(Op& op, std::string_view record, Now now, bool counts_itself) {
   KINDRED_ASSERT(op.written || op.kind == OpKind::kWaitForReplicas,
                  "A write is stored locally before it is sent to other nodes.");
+  parts_.requests.extend_while_busy(op, now);
   op.write.phase = Phase::kSent;
   if (storing_.contains(op.id)) {
     op.write.waiting.push_back(core_.self);  // The write waits for this node like for a peer.
@@ -365,6 +366,9 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return;
   }
   WriteState& write = op->write;
+  if (write.phase == Phase::kSent) {
+    parts_.requests.extend_while_busy(*op, now);
+  }
   const bool was_asked = remove_node(write.waiting, from) || remove_node(write.refused, from);
   if (!was_asked) {
     return;
