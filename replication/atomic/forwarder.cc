@@ -263,11 +263,14 @@ void Forwarder::end_failed_requests(uint16_t group, Now now) {
       extend_while_busy(group, request);
     }
     const Stamp after = request.message.after;
+    // A node that cannot vote sends a new request to another replica, or reports its own error.
+    const bool is_rerouted = !core_.storage.accepts_writes() &&
+                             request.message.purpose == ExecuteRequest::Purpose::kExecute;
     // Decide whether to hand the request back for execution without a leader. To preserve order, it
     // is handed back together with the preceding request, and never before it.
-    const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
-                            (is_leaderless && !queue.contains(after) &&
-                             (request.may_fall_back || !core_.storage.accepts_writes()));
+    const bool falls_back =
+        (ended.contains(after) && ended.at(after) == Result::kReturned) ||
+        (is_leaderless && !queue.contains(after) && (request.may_fall_back || is_rerouted));
     // When the groups change, a request in doubt stays for as long as the log exists, because only
     // its leader knows whether the request was executed. Steps are addressed to the log itself.
     const uint64_t grouping = request.message.grouping;

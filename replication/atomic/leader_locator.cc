@@ -111,6 +111,11 @@ void LeaderLocator::ask(uint16_t group, Search& search, Now now) {
   search.asked = next_to_ask(group, search);
   if (search.asked == 0 && !search.declined.empty()) {
     if (std::exchange(search.is_last_resort, true)) {
+      // A replica that is up but silent has not been asked, and may still win an election.
+      const auto is_unasked = [&](NodeId node) {
+        return core_.topology.is_up(node) && std::ranges::count(search.declined, node) == 0;
+      };
+      search.lacks_majority |= std::ranges::none_of(core_.topology.holders(group), is_unasked);
       return back_off(group, search, now);
     }
     search.declined.clear();
@@ -129,7 +134,6 @@ void LeaderLocator::ask(uint16_t group, Search& search, Now now) {
 
 /// Pauses the search for a random time, because no replica can currently become the leader.
 void LeaderLocator::back_off(uint16_t group, Search& search, Now now) {
-  search.lacks_majority = true;
   search.asked = 0;
   search.is_last_resort = false;
   search.declined.clear();
@@ -153,6 +157,7 @@ void LeaderLocator::on_reply(NodeId from, uint16_t group, const FindLeaderReply&
     return;
   }
   if (search.is_last_resort && reply.status == FindLeaderReply::Status::kNoMajority) {
+    search.lacks_majority = true;
     return back_off(group, search, now);
   }
   // Ask the next replica, which may be healthier or able to reach more voters.

@@ -250,7 +250,7 @@ void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest,
     on_result(waiting, is_written ? result : Result::kUnknown, outcome, later);
   };
   send_write(op, Purpose::kRepeatSet, op.operation, dot.is_zero() ? Dot{op.fence, 0} : dot,
-             /*may_fall_back=*/true, then, now);
+             /*may_fall_back=*/op.is_sloppy(), then, now);
 }
 
 void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {

@@ -118,6 +118,11 @@ bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {
   return op.fallback_for == 0 && !core_.replicas.serves(op.key.partition());
 }
 
+bool LocalStateLoader::is_unusable(const CoordinatedOp& op) const {
+  return is_lost(op) ||
+         (is_write(op.kind) && op.fallback_for == 0 && !core_.storage.accepts_writes());
+}
+
 bool LocalStateLoader::is_lost_by(const CoordinatedOp& op, Round committed) {
   if (op.fallback_for != 0 || committed == 0) {
     return false;

@@ -54,6 +54,9 @@ class LocalStateLoader {
   /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
   /// writes.
   bool is_lost(const CoordinatedOp& op) const;
+  /// Returns true if the replica is lost, or if the request is a write and the replica has begun to
+  /// refuse writes while it waited.
+  bool is_unusable(const CoordinatedOp& op) const;
   /// Records that a peer has committed the tombstone cleanup round `committed`. Returns true if the
   /// local replica missed that round. It may then hold deleted data, so it has stopped serving.
   [[nodiscard]] bool is_lost_by(const CoordinatedOp& op, Round committed);

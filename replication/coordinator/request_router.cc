@@ -391,6 +391,7 @@ void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
     next = next_candidate(op, QuorumScope::kGlobal);
   }
   if (next != 0 && !core_.peers.is_unresponsive(next)) {
+    op.may_succeed_later = true;  // The slow replica can still serve the read if this one refuses.
     forward(op, op.operation, next, /*as_fallback=*/false, now);
   }
 }
@@ -539,7 +540,7 @@ void RequestRouter::on_log_undecided(CoordinatedOp& op, Now now) {
                                 std::min<size_t>(core_.topology.replicas_up(partition), needed - 1),
                                 now);
   }
-  if (core_.storage.is_deleting_only && is_read(op.kind)) {
+  if (cannot_store(op) || (core_.storage.is_deleting_only && is_read(op.kind))) {
     return leave(op, now);
   }
   core_.storage.accepts_writes() ? delay(op, now) : on_due(op, now);

@@ -57,8 +57,9 @@ class Requests {
   /// Gives the request a new id, so that responses to its earlier messages are ignored.
   void renew(CoordinatedOp& op);
   void wake_at(const CoordinatedOp& op, uint64_t at_us) { deadlines_.add(op.id, at_us); }
-  /// Restarts the request's timeout at the latest busy report of a node that it is waiting for.
-  /// Call this before it stops waiting for a node too, or that node's reports would be forgotten.
+  /// Restarts the request's timeout at the last time that a node which it waits for reported a
+  /// backlog. Also call this before the request stops waiting for a node, whose reports then no
+  /// longer count.
   void extend_while_busy(CoordinatedOp& op, Now now);
   /// Calls `due(id)` for each request whose timer or deadline has been reached.
   template <typename Due>

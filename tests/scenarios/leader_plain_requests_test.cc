@@ -36,6 +36,17 @@ class PlainRequests : public LeaderCluster {
     const int64_t counted = await(incremented).integer;
     EXPECT_EQ(read(2), counted == 1 ? "10" : "11");
   }
+  void pause_network() {
+    delay([](const Message&) { return true; });
+  }
+  /// Heals the network after `ms`, and checks that the SET of "v" has waited and then succeeds.
+  void expect_success_after(uint64_t ms, ClientToken write) {
+    pass_ms(ms);
+    EXPECT_FALSE(is_answered(write));
+    heal();
+    EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+    EXPECT_EQ(read(2), "v");
+  }
 };
 
 TEST_F(PlainRequests, TakeOneRoundTripAtAnyReplica) {
@@ -75,6 +86,45 @@ TEST_F(PlainRequests, ThatWaitForAnEntryFailEarlyOnAFullDisk) {
   pass_ms(20'000);
   ASSERT_TRUE(is_answered(token));
   EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumRead);
+}
+
+// A replica that cannot lead must not take the silence of the others for a failed election.
+TEST_F(PlainRequests, SloppySetAtAFullNodeOutlastsAShortPause) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  shard(3).set_deleting_only(true);
+  pause_network();
+  expect_success_after(300, submit(3, set("v")));
+}
+
+TEST_F(PlainRequests, SetAtAFullNodeWaitsForALeaderUntilItsDeadline) {
+  shard(3).set_deleting_only(true);
+  pause_network();
+  expect_success_after(800, submit(3, set("v")));
+}
+
+TEST_F(PlainRequests, SetGoesElsewhereIfTheDiskFillsWhileItWaitsForAnEntry) {
+  delay([](const Message& message) {
+    return leader_body<AppendRequest>(message) != nullptr && !carries_entries(message);
+  });
+  run(1, increment());
+  pause_network();
+  const ClientToken token = submit(3, set("v"));
+  shard(3).set_deleting_only(true);
+  expect_success_after(800, token);
+}
+
+TEST_F(PlainRequests, WriteGoesElsewhereIfTheDiskFillsWhileItsKeyIsLoading) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  take_down(1);
+  take_down(3);
+  for (const Operation& write : {set("v"), set_field("f", "v", kOther)}) {
+    shard(2).set_deleting_only(false);
+    world_.pending_loads_of_100 = 100;
+    const ClientToken token = submit(2, write);
+    world_.pending_loads_of_100 = 0;
+    shard(2).set_deleting_only(true);
+    EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  }
 }
 
 TEST_F(PlainRequests, CommandSeesAnEarlierSet) {

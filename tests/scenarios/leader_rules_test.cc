@@ -114,6 +114,20 @@ TEST_F(LogWithoutRoom, ReturnsItsSpaceAndLeavesReadsToTheOthers) {
   EXPECT_TRUE(holds_value(3));
 }
 
+TEST_F(LogWithoutRoom, DoesNotFailAReadThatSlowReplicasCanAnswer) {
+  configure_quorum({.read = 1, .write = 2});
+  int forwards = 0;  // The replicas are asked in order, and the first two are slow.
+  delay([&](const Message& message) {
+    return std::holds_alternative<Forward>(message) && ++forwards != 3;
+  });
+  const ClientToken token = submit(4, get());
+  pass_ms(300);
+  heal();
+  const Outcome outcome = await(token);
+  EXPECT_EQ(outcome.code, OutcomeCode::kOk);
+  EXPECT_EQ(shown(outcome.state), value_);
+}
+
 TEST_F(LogWithoutRoom, DoesNotAnswerAReadOfOneReplicaWithoutTheEntry) {
   configure_quorum({.read = 1, .write = 2});  // The leader does not take over such a read.
   expect_prompt_reads();

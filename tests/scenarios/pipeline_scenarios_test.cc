@@ -23,12 +23,15 @@ class PipelinedCluster {
   struct FaultOptions {
     bool nodes_hang = false;    // Nodes freeze long enough to be bypassed.
     bool frames_split = false;  // Messages that were sent together may arrive separately.
+    bool disk_fills = false;    // One node stores only deletions at times, and loads are slow.
   };
 
   PipelinedCluster(uint64_t seed, FaultOptions harm) : world_(seed, kNodes, 3), harm_(harm) {
     world_.carry = [this](NodeId from, NodeId to, std::function<void()> arrival) {
       links_[{from, to}].push_back(std::move(arrival));
     };
+    world_.pending_loads_of_100 = harm.disk_fills ? 30 : 0;
+    filling_ = seed % kNodes + 1;
     for (uint64_t number = 0; number < 2 * kNodes; ++number) {
       clients_.push_back({number % kNodes + 1, /*counts=*/number < kNodes, world_.key(number), {}});
     }
@@ -94,6 +97,10 @@ class PipelinedCluster {
   }
 
   void inject_faults() {
+    if (harm_.disk_fills && one_in(100)) {
+      shard::Shard& shard = world_.peer(filling_).shard();
+      shard.set_deleting_only(shard.accepts_writes());
+    }
     if (one_in(150)) {
       std::swap(owners_.front(), owners_[world_.random() % owners_.size()]);
       world_.set_owners(owners_);
@@ -172,6 +179,7 @@ class PipelinedCluster {
   std::vector<Client> clients_;
   std::vector<NodeId> owners_ = {1, 2, 3};
   std::map<std::pair<NodeId, NodeId>, std::deque<std::function<void()>>> links_;
+  NodeId filling_ = 0;
   NodeId hanging_ = 0;
   uint64_t hangs_until_us_ = 0;
 };
@@ -190,6 +198,10 @@ uint64_t run_pipelines(PipelinedCluster::FaultOptions harm) {
 
 TEST(Pipelines, SucceedWhileThePreferenceListChanges) {
   EXPECT_EQ(run_pipelines({}), 0U);
+}
+
+TEST(Pipelines, SucceedWhileOneDiskIsFull) {
+  EXPECT_EQ(run_pipelines({.disk_fills = true}), 0U);
 }
 
 TEST(Pipelines, KeepTheirOrderWhileNodesHang) {

@@ -461,7 +461,7 @@ void LeaderlessWrites::write_over_read(CoordinatedOp& op, Now now) {
 
 void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
                                  const core::LocalKeyState& held, Now now) {
-  if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
+  if (status != LoadStatus::kLoaded || parts_.own.is_unusable(op)) {
     return parts_.router.leave(op, now);
   }
   if (op.read.clean < parts_.own.required_round(op)) {
@@ -543,7 +543,7 @@ bool LeaderlessWrites::may_commit(const CoordinatedOp& op, const core::LocalKeyS
   const auto is_waiting = [this](const LeaderlessBatch::Reply& reply) {
     return parts_.requests.find(reply.request) != nullptr;
   };
-  return !parts_.own.is_lost(op) &&
+  return !parts_.own.is_unusable(op) &&
          op.batch->executor->preconditions ==
              core::Preconditions::of(core_, LocalStateLoader::ref(op)) &&
          op.batch->executor->staged->applies_to(held) &&

@@ -72,7 +72,7 @@ LocalStateLoader::Callback Writes::resume_loading() {
 
 void Writes::on_loaded(Op& op, const Operation& operation, LoadStatus status,
                        core::LocalKeyState& held, Now now) {
-  if (status != LoadStatus::kLoaded || parts_.own.is_lost(op)) {
+  if (status != LoadStatus::kLoaded || parts_.own.is_unusable(op)) {
     op.keep(operation);
     return parts_.router.leave(op, now);
   }
