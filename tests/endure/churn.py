@@ -15,6 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from differential.replies import command  # noqa: E402
 from harness.cluster import Cluster, redis_cli  # noqa: E402
 from harness.memory import resident_bytes  # noqa: E402
+from harness.wait import wait_until  # noqa: E402
 
 BACKLOG = 50  # the queue is never empty, and so never deleted
 WAVE = 50_000  # The number of jobs in a wave.
@@ -42,6 +43,9 @@ def footprint(cluster):
 
 def footprint_at_rest(cluster):
     """Restarts the nodes, and measures them without the memory that they used and freed during startup."""
+    # Entries that are still in a log would be stored, loaded and replayed while the nodes are measured.
+    wait_until(lambda: all("log_entries:0" in redis_cli(port, "INFO", "everything").split() for port in cluster.ports),
+               60, "the logs are truncated")
     cluster.stop()
     cluster.start()
     for port in cluster.ports:
