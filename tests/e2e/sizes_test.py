@@ -72,6 +72,8 @@ class SizesTest(unittest.TestCase):
                 count = create(raw_client(first.port), shape)
                 client = connect(first)
                 wait_until(lambda: self.ctl(first, "status")["waiting"], 60, "the new node waits")
+                # The new node would also receive the recent writes that are still in the log.
+                wait_until(lambda: client.info("everything")["log_entries"] == 0, 60, "the log is truncated")
                 client.execute_command("RING", "JOIN", second.name)
                 estimates = {"plan": json.loads(redis_cli(first.port, "--json", "RING", "PLAN"))[0]["transfers"][0]["bytes"],
                              "status": self.ctl(first, "status")["nodes"][0]["data_bytes"],
