@@ -39,7 +39,8 @@ class PlainRequests : public LeaderCluster {
   void pause_network() {
     delay([](const Message&) { return true; });
   }
-  /// Heals the network after `ms`, and checks that the SET of "v" has waited and then succeeds.
+  /// Checks that `write`, a SET to the value "v", gets no reply for `ms` milliseconds, and that it
+  /// succeeds once the network delivers messages again.
   void expect_success_after(uint64_t ms, ClientToken write) {
     pass_ms(ms);
     EXPECT_FALSE(is_answered(write));
@@ -124,6 +125,29 @@ TEST_F(PlainRequests, WriteGoesElsewhereIfTheDiskFillsWhileItsKeyIsLoading) {
     world_.pending_loads_of_100 = 0;
     shard(2).set_deleting_only(true);
     EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  }
+}
+
+// Without a leader, HSET loads its key several times, and the disk may fill during any of them.
+TEST_F(PlainRequests, HashWriteSucceedsWheneverTheDiskFills) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  take_down(1);
+  take_down(3);
+  pass_ms(1000);
+  world_.carry = [this](NodeId, NodeId, std::function<void()> arrival) {
+    world_.later(std::move(arrival));
+  };
+  world_.pending_loads_of_100 = 100;
+  for (uint64_t steps = 0; steps < 40; ++steps) {
+    shard(2).set_deleting_only(false);
+    const ClientToken token = submit(2, set_field("f" + std::to_string(steps), "v"));
+    world_.end_turns();
+    for (uint64_t step = 0; step < steps && !world_.events.empty(); ++step) {
+      world_.deliver_next();
+    }
+    shard(2).set_deleting_only(true);
+    EXPECT_EQ(await(token).code, OutcomeCode::kOk) << "after " << steps << " events";
+    pass_ms(100);
   }
 }
 
