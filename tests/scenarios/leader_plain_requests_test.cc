@@ -128,7 +128,9 @@ TEST_F(PlainRequests, WriteGoesElsewhereIfTheDiskFillsWhileItsKeyIsLoading) {
   }
 }
 
-// Without a leader, HSET loads its key several times, and the disk may fill during any of them.
+// Two replicas are down, so no leader can be elected and node 2 coordinates each HSET itself. It
+// reads the key from its disk several times for one HSET. Each round fills that disk one event
+// later than the round before, and the HSET must succeed in every round.
 TEST_F(PlainRequests, HashWriteSucceedsWheneverTheDiskFills) {
   configure_quorum({.sloppy = SloppyQuorum::kYes});
   take_down(1);
