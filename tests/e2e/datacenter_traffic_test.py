@@ -59,18 +59,22 @@ class WanTrafficTest(unittest.TestCase):
             wait_for_startup(cluster)
             # SETNX uses the log. If its leader is in the west, the value crosses once in each direction.
             for command in ("SET", "SETNX"):
-                # A leader that takes over meanwhile compares its data with the other site, and copies the value again.
+                # Two faults that a busy machine can cause cost more by design. A new leader copies the value again, and
+                # if a node stalls for half a second, the next fragments of a logged value bypass the relay.
+                disturbed = []
                 for attempt in range(3):
-                    elections = metric(cluster.nodes, "leader_elections")
+                    elections_before = metric(cluster.nodes, "leader_elections")
                     before = {site: bytes_sent(cluster.site(site)) for site in SITES}
                     self.assertTrue(client.execute_command(command, f"{{tag}}{command}{attempt}", value))
                     sent = [bytes_sent(cluster.site(site)) - before[site] for site in SITES]
-                    if metric(cluster.nodes, "leader_elections") == elections:
+                    copies = (sum if command == "SET" else max)(sent) / len(value)
+                    elections = metric(cluster.nodes, "leader_elections") - elections_before
+                    if not elections and abs(copies - 1) <= 0.25:
                         break
+                    disturbed.append(f"{copies:.2f} copies and {elections} elections")
                     wait_for_startup(cluster)
                 else:
-                    self.fail("every large value causes an election")
-                self.assertAlmostEqual((sum if command == "SET" else max)(sent) / len(value), 1, delta=0.25)
+                    self.fail(f"no {command} crossed the WAN once: {disturbed}")
 
     def test_no_request_fails_when_a_remote_node_becomes_unreachable(self):
         directives = {**DIRECTIVES, "quorum-scope": "global", "workers": 2}
