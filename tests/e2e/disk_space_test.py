@@ -163,7 +163,10 @@ class DiskSpaceTest(unittest.TestCase):
                 send(client, [("XADD", "jobs", "1-1", "f", "v"), ("XGROUP", "CREATE", "jobs", "workers", 0)])
                 self.ctl("compact")
                 leave_free(node, 3)
-                wait_until(lambda: self.statuses() == ["full"], 30, "the node notices")
+                # The status is already "full" while the ballast grows, before half of the reserve is gone.
+                read = [("XREADGROUP", "GROUP", "workers", "one", "STREAMS", "jobs", ">")]
+                wait_until(lambda: FULL in str(send(client, read, False)[0]), 30, "the node notices")
+                self.assertEqual(self.statuses(), ["full"])
                 self.assertEqual(client.hdel("hash", *range(0, 10_000, 50)), 200)
                 self.assertEqual(client.hlen("hash"), 9800)
                 self.assertRaisesRegex(redis.ResponseError, FULL, client.xreadgroup, "workers", "one", {"jobs": ">"})
