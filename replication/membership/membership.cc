@@ -287,6 +287,9 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
     sync_.offer_config(from, has_address || self_.liveness.is_unreachable(listed->id));
     return;
   }
+  if (discovery_.would_form_alone()) {
+    return admissions_.refuse_for_lack_of_seeds(hello.member, now);
+  }
   sync_.offer_config(from, false);
   if (admissions_.note_newcomer(hello, now)) {
     changes_.retry_lookups(now);

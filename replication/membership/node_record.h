@@ -72,11 +72,9 @@ struct NodeRecord {
   /// Whether the stored keys must be erased at the next start, because this node was removed from
   /// the cluster or a forced removal overrode its configuration.
   bool must_erase_data = false;
-  /// The cluster that this node no longer belongs to, and the peer addresses of its remaining
-  /// members. Both are cleared when the node becomes a member again. A node that was replaced keeps
-  /// its `cluster_config`, and never starts again.
+  /// The cluster that this node no longer belongs to. It is cleared when the node becomes a member
+  /// again. A node that was replaced keeps its `cluster_config`, and never starts again.
   ClusterId former_cluster = 0;
-  std::vector<Address> former_peers{};
   AddressBook addresses{};  // These override the addresses in `cluster_config`.
 
   bool has_left() const { return former_cluster != 0; }

@@ -652,8 +652,8 @@ constexpr Directive kDirectives[] = {
      "Share of the data that this node stores, relative to other nodes. A change takes effect at the next start and "
      "moves partitions.", kNumber<&Config::weight, 1, 1000>},
     {"seed", "HOST:PEERPORT", "", kStart,
-     "Node to contact in order to join a cluster. A node without seeds forms its own cluster. New nodes that list "
-     "each other form one together. A DNS name stands for all its addresses.", {add_seed, print_seeds, clear_list<&Config::seeds>}},
+     "Node to contact in order to join a cluster. A node without seeds forms its own cluster, and admits no "
+     "other nodes. New nodes that list each other form one together. A DNS name stands for all its addresses.", {add_seed, print_seeds, clear_list<&Config::seeds>}},
     {"bootstrap-expect", "NODES", "0", kStart,
      "Number of new nodes that must find each other before they form a cluster. It has no effect once the cluster "
      "exists. With 0, the nodes that the seeds list form the cluster.",

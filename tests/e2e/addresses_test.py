@@ -6,6 +6,7 @@ import unittest
 from harness.clients import connect
 from harness.cluster import Cluster, redis_cli
 from harness.network_partitions import PartitionableCluster
+from harness.process import free_port
 from harness.wait import wait_until
 
 KEYS = [f"key:{number}" for number in range(50)]
@@ -53,7 +54,7 @@ class AddressesTest(unittest.TestCase):
         self.start_and_check()
         self.cluster.stop()
         for node in self.nodes:
-            node.set_seeds([])
+            node.set_option("seed", f"127.0.0.1:{free_port()}")
         self.start_and_check()
 
     def test_all_take_each_others_addresses(self):

@@ -75,6 +75,9 @@ class PagesTest(unittest.TestCase):
         cls.admin_ports = [free_port() for _ in range(3)]
         cls.cluster = Cluster(1, {"workers": 2})
         cls.addClassCleanup(cls.cluster.destroy)
+        cls.cluster.start()
+        cls.cluster.allow_growth()
+        cls.cluster.stop()
         for node, admin in zip([cls.cluster.nodes[0], cls.cluster.add_node(), cls.cluster.add_node()],
                                cls.admin_ports):
             node.command += ["--admin-port", str(admin)]
@@ -203,6 +206,7 @@ class ReadinessTest(unittest.TestCase):
     def test_readiness_follows_the_node_state(self):
         admin = free_port()
         with Cluster(1) as cluster:
+            cluster.allow_growth()
             node = cluster.add_node({"admin-port": admin, "auto-join": "no"})
             node.start()
             wait_until(lambda: self.readiness(admin) == (503, "not in a cluster yet\n"), TIMEOUT_S,

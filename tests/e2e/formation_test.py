@@ -2,6 +2,7 @@
 
 import pathlib
 import re
+import shutil
 import subprocess
 import tempfile
 import unittest
@@ -188,9 +189,10 @@ class LoneNodesTest(unittest.TestCase):
         self.check_one_cluster()
 
     def test_nodes_that_reach_each_other_restart_in_turn(self):
-        for node in self.start(self.create(4)):
+        expected = "two clusters", "two clusters", "admits no members", "starts with"
+        for node, line in zip(self.start(self.create(4)), expected):
             self.restart_with_seeds(node)
-            node.wait_for_log("two clusters" if node in self.nodes[:2] else "starts with", TIMEOUT_S)
+            node.wait_for_log(line, TIMEOUT_S)
         self.check_one_cluster()
 
     def test_unused_nodes_join_the_one_that_has_data(self):
@@ -218,9 +220,8 @@ class LoneNodesTest(unittest.TestCase):
             node.kill()
         self.nodes = other, partner
         self.restart_with_seeds(partner)
-        partner.wait_ready()
         self.restart_with_seeds(other)
-        other.wait_ready()
+        self.check_one_cluster()
         for node in nodes:
             node.set_option("seed", f"localhost:{other.peer_port}")
             node.start()
@@ -229,6 +230,51 @@ class LoneNodesTest(unittest.TestCase):
             node.set_seeds([])
         for node, (_, read) in zip(self.start(nodes), uses):
             self.assertIn("kept", redis_cli(node.port, *read))
+
+
+class WipedNodeTest(unittest.TestCase):
+    def test_the_first_node_needs_a_seed_to_grow_and_then_never_forms_a_second_cluster(self):
+        for size in (3, 5):
+            with self.subTest(size=size), Cluster(1, {**ON_DISK, "ring-partitions": 16}) as cluster:
+                first, *others = cluster.nodes[0], *(cluster.add_node() for _ in range(size - 1))
+                self.assertEqual(redis_cli(first.port, "RPUSH", "jobs", "a"), "1")
+                for node in others:
+                    node.start()
+                    node.wait_for_log(f"add `seed 127.0.0.1:{node.peer_port}` to its configuration", TIMEOUT_S)
+                first.wait_for_log("this node admits no members", TIMEOUT_S)
+                self.assertIn("admits no members", redis_cli(first.port, "RING", "JOIN", others[0].name))
+
+                first.stop()
+                first.set_seeds(others[:1])
+                cluster.start()
+                wait_until(lambda nodes=cluster.nodes: not any(redis_cli(node.port, "RING", "TRANSFERS") for node in nodes),
+                           2 * TIMEOUT_S, "the data has moved")
+
+                cluster.stop()
+                shutil.rmtree(first.data)
+                first.start()
+                first.wait_for_log("no answer yet from", TIMEOUT_S)
+                self.assertRegex(redis_cli(first.port, "RPUSH", "jobs", "lost"), "^LOADING")
+                cluster.start()
+                wait_until(lambda port=first.port: redis_cli(port, "LRANGE", "jobs", 0, -1) == "a", TIMEOUT_S,
+                           "the node serves the old cluster's data")
+
+    def test_a_member_whose_seeds_lead_only_to_itself_says_which_ones_to_add(self):
+        with Cluster(3, {**ON_DISK, "ring-partitions": 16}) as cluster:
+            node = cluster.nodes[0]
+            redis_cli(node.port, "SET", "key", "kept")
+            node.stop()
+            node.set_option("bind", "127.0.0.1")
+            node.command.append(HOSTS[0])
+            for hosts in ([], ["127.0.0.1"], ["localhost"], [HOSTS[0]]):
+                node.set_option("seed")
+                node.start([word for host in hosts for word in ("--seed", f"{host}:{node.peer_port}")])
+                self.assertEqual(node.wait_for_exit(), 1, hosts)
+                suggested = re.findall(r"`seed (\S+)`", node.log())
+                self.assertCountEqual(suggested, [f"127.0.0.1:{other.peer_port}" for other in cluster.nodes[1:]])
+            node.set_option("seed", *suggested)
+            cluster.start()
+            self.assertEqual(redis_cli(node.port, "GET", "key"), "kept")
 
 
 class LifecycleTest(unittest.TestCase):
@@ -262,10 +308,9 @@ class LifecycleTest(unittest.TestCase):
         subprocess.check_output([ctl_program(), "-p", str(member.port), *command.split()[1:], "--yes", "--no-wait"])
         cluster.start()
 
-    def test_a_first_node_without_seeds_stays_out_after_leaving(self):
-        with Cluster(1, SMALL) as cluster:
-            first, second = cluster.nodes[0], cluster.add_node()
-            cluster.start()
+    def test_a_node_stays_out_after_leaving(self):
+        with Cluster(2, SMALL) as cluster:
+            first, second = cluster.nodes
             self.assertRegex(redis_cli(first.port, "RING", "LEAVE", "NOW"), r"^\d+$")
             self.check_stays_out_until_asked(cluster, first, second)
 

@@ -316,6 +316,8 @@ class FunctionsTest(unittest.TestCase):
 class JoiningTest(unittest.TestCase):
     def test_a_node_gains_functions_on_joining_and_drops_them_on_leaving(self):
         with Cluster(1) as left, Cluster(1) as found:
+            left.allow_growth()
+            found.allow_growth()
             first, second = (redis.Redis(port=cluster.ports[0]) for cluster in (left, found))
             first.function_load(returning("first", "f", 1))
             second.function_load(returning("second", "g", 2))

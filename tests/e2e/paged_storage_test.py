@@ -52,6 +52,7 @@ class PagedStorageTest(unittest.TestCase):
         alone = {"replicas": 1, "read-quorum": 1, "write-quorum": 1}
         self.make_node("rocksdb", alone)
         client = self.start()
+        self.cluster.allow_growth()
         keys = [f"key{number}" for number in range(30)]
         for key in keys:
             client.hset(key, mapping=FIELDS)

@@ -160,6 +160,7 @@ class GrowAndShrinkTest(unittest.TestCase):
         self.cluster = Cluster(1, self.DIRECTIVES)
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
+        self.cluster.allow_growth()
         self.nodes = list(self.cluster.nodes)
 
     def client(self, node):

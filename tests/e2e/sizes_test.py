@@ -67,6 +67,7 @@ class SizesTest(unittest.TestCase):
     def test_estimates_are_within_a_factor_of_two_of_what_a_join_copies(self):
         for shape in ("counters", "long strings", "sets of small integers", "large sorted sets", "streams"):
             with self.subTest(shape=shape), Cluster(1, {"storage-engine": "rocksdb", "ring-partitions": 16}) as cluster:
+                cluster.allow_growth()
                 first, second = cluster.nodes[0], cluster.add_node({"auto-join": "no"})
                 second.start()
                 count = create(raw_client(first.port), shape)

@@ -38,7 +38,7 @@ def start_and_use(cluster, run):
 def main():
     parser = argparse.ArgumentParser(prog="./kindred endure nodes", description=__doc__)
     parser.add_argument("--nodes", type=int, default=100)
-    parser.add_argument("--seeds", type=int, help="how many nodes are seeds (default: all)")
+    parser.add_argument("--seeds", type=int, help="how many nodes are seeds; one needs --expect (default: all)")
     parser.add_argument("--expect", action="store_true", help="set bootstrap-expect to the number of nodes")
     options = parser.parse_args()
     with contextlib.ExitStack() as stack:

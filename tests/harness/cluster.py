@@ -125,6 +125,16 @@ class Cluster:
         return Node(name, self._folder / name, port, peer_port, seeds,
                     {**self._directives, **directives}, self._prefix)
 
+    def allow_growth(self):
+        """Restarts the only node with a seed, so that it admits others. Call it before storing data."""
+        node, = self.nodes
+        # An unused node would give up its cluster and wait for the seed, which never answers.
+        if (reply := redis_cli(node.port, "FLUSHALL")) != "OK":
+            raise RuntimeError(f"FLUSHALL failed: {reply}")
+        node.stop()
+        node.set_option("seed", f"127.0.0.1:{free_port()}")
+        self.start()
+
     def add_node(self, directives=None):
         """Adds a node whose seed is the first node, without starting it."""
         node = self._make_node(next(self._added_numbers), free_port(), free_port(),

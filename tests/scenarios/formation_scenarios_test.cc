@@ -139,7 +139,7 @@ TEST_F(FormationScenarios, ClustersThatListEachOtherAsSeedsDoNotMerge) {
   EXPECT_EQ(cluster_of(3), second);
 
   for (const std::size_t node : {0, 2}) {
-    set_seeds(node, {});
+    set_seeds(node, {node + 1});
     world_.crash(node);
     world_.start(node);
   }

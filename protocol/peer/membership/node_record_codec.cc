@@ -17,7 +17,8 @@ void record_fields(auto& io, codec::Of<membership::NodeRecord> auto& record) {
   io(record.clock_offset_ms, record.replicas_bootstrapping, record.cluster_config);
   io(acceptor.instance, acceptor.promised, acceptor.accepted, acceptor.cluster_config);
   io(record.must_erase_data, record.addresses, record.former_cluster);
-  io.list(record.former_peers, membership::kMembersMax);
+  std::vector<membership::Address> unused;  // Earlier releases stored addresses here.
+  io.list(unused, membership::kMembersMax);
   io.check(record.node_id != 0 && record.directory_id != 0 &&
            record.name.size() <= membership::kNameBytesMax &&
            record.clock_offset_ms <= kOffsetMsMax && record.clock_offset_ms >= -kOffsetMsMax);

@@ -5,6 +5,7 @@
 
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/cluster.h"
+#include "replication/membership/formation/formation.h"
 
 namespace kindred::membership {
 namespace {
@@ -14,6 +15,7 @@ constexpr uint64_t kGatherUs = 1'000'000;  // Joins within this time are committ
 constexpr uint64_t kSpreadUs = 200'000;
 constexpr uint64_t kAdmitAgainUs = 1'000'000;
 constexpr uint64_t kNewcomerKeptUs = 5'000'000;
+constexpr uint64_t kWarnAgainUs = 60'000'000;
 
 }  // namespace
 
@@ -35,6 +37,15 @@ bool Admissions::note_newcomer(const Hello& hello, LocalTime now) {
   newcomer.joining = joining;
   newcomer.heard_us = now.mono_us;
   return true;
+}
+
+void Admissions::refuse_for_lack_of_seeds(const Member& newcomer, LocalTime now) {
+  if (warn_again_us_ <= now.mono_us) {
+    warn_again_us_ = now.mono_us + kWarnAgainUs;
+    const std::string address = address_text(newcomer.peer_address);
+    self_.ports.log(LogLevel::kWarning, "Could not admit the node at " + address + ": " +
+                                            needs_seed("this node", address));
+  }
 }
 
 std::vector<Member> Admissions::waiting_nodes() const {

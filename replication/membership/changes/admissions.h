@@ -25,6 +25,8 @@ class Admissions {
 
   /// Records a Hello from a node without a cluster. Returns false if too many nodes are waiting.
   [[nodiscard]] bool note_newcomer(const Hello& hello, LocalTime now);
+  /// Logs, at a limited rate, that this node needs a seed before it can admit `newcomer`.
+  void refuse_for_lack_of_seeds(const Member& newcomer, LocalTime now);
   void note_directory(NodeId member, DirectoryId directory, LocalTime now);
   /// Finds a waiting node by name or peer address. Returns null if there is none.
   const Newcomer* find_newcomer(std::string_view text) const;
@@ -52,6 +54,7 @@ class Admissions {
   std::map<NodeId, Newcomer> newcomers_;
   std::map<NodeId, Readmission> readmissions_;
   uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.
+  uint64_t warn_again_us_ = 0;
 };
 
 }  // namespace kindred::membership

@@ -188,6 +188,8 @@ void ChangeRequests::request(const RingChange& change, ChangeDone done, LocalTim
     recover(change, std::move(pending), now);
   } else if (!self_.is_member()) {
     ask_to_join(change, std::move(pending));
+  } else if (change.kind == ChangeKind::kJoin && discovery_.would_form_alone()) {
+    pending.done(make_error("ERR " + needs_seed("this node", "HOST:PEERPORT")));
   } else if (const Result<ConfigEdit> edit = edit_for(change)) {
     submit(*edit, pending.done, pending.deadline_us, now);
   } else {

@@ -137,10 +137,6 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
     // A directory that was never admitted has only mistaken itself for the removed member.
     if (self_.is_voter()) {
       empty.former_cluster = offered->cluster_id;
-      const auto located = self_.record.addresses.apply_to(offered);
-      for (const Member& member : located->members) {
-        empty.former_peers.push_back(member.peer_address);
-      }
     }
     consensus_.abandon();
     self_.leave(std::move(empty), false,

@@ -1,6 +1,7 @@
 #include "replication/membership/formation/discovery.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -130,6 +131,14 @@ std::vector<Address> Discovery::seeds() const {
   return all;
 }
 
+bool Discovery::would_form_alone() const {
+  const auto is_own = [this](const Address& seed) {
+    return seed == self_.settings.peer_address || own_aliases_.contains(seed);
+  };
+  return self_.settings.bootstrap_expect <= 1 && !resolved_.may_grow &&
+         resolved_.unresolved.empty() && std::ranges::all_of(seeds(), is_own);
+}
+
 void Discovery::set_resolved_seeds(ResolvedSeeds resolved) {
   resolved_ = std::move(resolved);
   if (formation_) {
@@ -138,6 +147,7 @@ void Discovery::set_resolved_seeds(ResolvedSeeds resolved) {
 }
 
 void Discovery::own_address_changed() {
+  own_aliases_.clear();
   if (formation_) {
     formation_->move_to(self_as_member());
   }
@@ -146,12 +156,6 @@ void Discovery::own_address_changed() {
 void Discovery::update_formation_seeds() {
   ResolvedSeeds all = resolved_;
   all.addresses = seeds();
-  const auto is_own = [this](const Address& seed) { return seed == self_.settings.peer_address; };
-  if (self_.record.has_left() && all.unresolved.empty() &&
-      std::ranges::all_of(all.addresses, is_own)) {
-    // A cluster's first node has no seeds, but RING JOIN must work for it too.
-    all.addresses = self_.record.former_peers;
-  }
   formation_->set_seeds(std::move(all));
 }
 
@@ -164,8 +168,8 @@ std::string Discovery::joining_reason() const {
   const std::string own = address_text(self_.settings.peer_address);
   if (stays_out()) {
     return "this node left or was removed from cluster " + id_text(self_.record.former_cluster) +
-           "; to add it again, run `kindred-ctl join " + own +
-           "` on a member, or restart it with an empty data directory";
+           "; to add it again, give it a member as its seed, and then run `kindred-ctl join " +
+           own + "` on a member or empty this node's data directory";
   }
   if (namesake_) {
     return "member " + namesake_->name + " is still running at " +
@@ -197,7 +201,12 @@ void Discovery::send_hello(const Address& to, const Address& dialed, bool is_rep
   hello.is_reply = is_reply;
   hello.dialed = dialed;
   hello.member = self_as_member();
-  hello.seeds = formation_ ? formation_->seeds() : seeds();
+  if (formation_) {
+    hello.seeds = formation_->seeds();
+  } else if (!would_form_alone()) {
+    // An empty list tells newcomers that this member does not admit them.
+    hello.seeds = seeds().empty() ? std::vector{self_.settings.peer_address} : seeds();
+  }
   hello.seeds.resize(std::min(hello.seeds.size(), kMembersMax));
   hello.promised_to = synced_promise_;
   if (is_forming()) {
@@ -345,11 +354,21 @@ void Discovery::receive_own_hello(const Hello& hello, LocalTime now) {
                " runs on a copy of this node's data directory; a directory belongs to one node");
   } else if (hello.is_reply) {
     ++self_.metrics.rejected_messages;  // Ignore a reflection of our own reply.
-  } else if (is_forming()) {
-    formation_->found_self_at(hello.dialed);
-    decide_formation(now);
   } else {
-    unchecked_seeds_.erase(hello.dialed);
+    found_self_at(hello.dialed, now);
+  }
+}
+
+void Discovery::found_self_at(const Address& address, LocalTime now) {
+  if (std::ranges::contains(seeds(), address)) {
+    own_aliases_.insert(address);
+  }
+  unchecked_seeds_.erase(address);
+  if (is_forming()) {
+    formation_->found_self_at(address);
+    decide_formation(now);
+  } else if (self_.is_member()) {
+    require_seeds();
   }
 }
 
@@ -455,7 +474,6 @@ void Discovery::adopt(const std::shared_ptr<const ClusterConfig>& config, const 
   }
   self_.record.cluster_config = config;
   self_.record.former_cluster = 0;
-  self_.record.former_peers.clear();
   self_.record.acceptor = {};
   self_.record.promised_to = {};
   phase_ = Phase::kFound;
@@ -463,6 +481,10 @@ void Discovery::adopt(const std::shared_ptr<const ClusterConfig>& config, const 
 }
 
 void Discovery::finish(std::shared_ptr<const ClusterConfig> config, LocalTime now) {
+  require_seeds();
+  if (!self_.is_running()) {
+    return;
+  }
   phase_ = Phase::kFound;
   synced_promise_ = {};
   waiting_reason_.clear();
@@ -474,6 +496,24 @@ void Discovery::finish(std::shared_ptr<const ClusterConfig> config, LocalTime no
   formation_.reset();
   seeds_checked_until_us_ = now.mono_us + kSeedCheckUs;
   found_(std::move(config), now);
+}
+
+void Discovery::require_seeds() {
+  constexpr std::size_t kSeedsSuggested = 3;
+  const auto config = self_.record.addresses.apply_to(self_.record.cluster_config);
+  if (config->members.size() == 1 || !would_form_alone()) {
+    return;
+  }
+  const auto is_other = [this](const Member& member) { return member.id != self_.id(); };
+  std::string lines;
+  for (const Member& member :
+       config->members | std::views::filter(is_other) | std::views::take(kSeedsSuggested)) {
+    lines += (lines.empty() ? "`seed " : ", `seed ") + address_text(member.peer_address) + "`";
+  }
+  self_.fail(
+      "this node belongs to a cluster of several nodes but has no other node as a seed, so it "
+      "would start a second, empty cluster if it lost its data directory; add " +
+      lines + " to its configuration, and start it again");
 }
 
 void Discovery::check_seeds(LocalTime now) {

@@ -31,6 +31,9 @@ class Discovery {
 
   /// Returns the configured seed addresses, and those that the seed names currently resolve to.
   std::vector<Address> seeds() const;
+  /// Returns whether this node would form a cluster alone if it started with an empty directory.
+  /// Such a node must not share a cluster with others, because it would then start a second one.
+  bool would_form_alone() const;
   /// These report new DNS answers, and a new address in the settings. They may precede start().
   void set_resolved_seeds(ResolvedSeeds resolved);
   void own_address_changed();
@@ -84,6 +87,7 @@ class Discovery {
   void greet_seeds(LocalTime now);
   void send_hello(const Address& to, const Address& dialed, bool is_reply);
   void receive_own_hello(const Hello& hello, LocalTime now);
+  void found_self_at(const Address& address, LocalTime now);
   void decide_formation(LocalTime now);
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
@@ -92,12 +96,15 @@ class Discovery {
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);
   void finish(std::shared_ptr<const ClusterConfig> config, LocalTime now);
+  /// Stops the node if its cluster has other members although would_form_alone() holds.
+  void require_seeds();
 
   LocalMember& self_;
   Found found_;
 
   Phase phase_ = Phase::kStoringIdentity;
   ResolvedSeeds resolved_;
+  std::set<Address> own_aliases_;  // The seeds that turned out to lead back to this node.
   std::optional<Formation> formation_;
   ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
   ConfigNumber newest_seen_;    // The newest configuration seen from that cluster.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <format>
 #include <iterator>
 #include <utility>
 
@@ -39,6 +40,13 @@ Result<std::vector<CommittedSetting>> majority_settings(std::vector<CommittedSet
     setting = *chosen;
   }
   return own;
+}
+
+std::string needs_seed(std::string_view node, std::string_view seed) {
+  return std::format(
+      "{} admits no members until it has another node as a seed; add `seed {}` to its "
+      "configuration, and restart it",
+      node, seed);
 }
 
 Formation::Formation(Member self, std::vector<Address> seeds, uint32_t expected)
@@ -293,6 +301,9 @@ Result<> Formation::check_conflicts(const Closure& closure) const {
   }
   std::set<Address> announced{self_.peer_address};
   for (const auto& [id, hello] : closure.nodes) {
+    if (hello->sender.cluster != 0 && hello->seeds.empty()) {
+      return make_error(needs_seed(node_text(hello->member), address_text(self_.peer_address)));
+    }
     if (hello->sender.cluster != 0) {
       return make_error(node_text(hello->member) + " is in cluster " +
                         id_text(hello->sender.cluster) + "; waiting for its cluster configuration");

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -42,6 +43,9 @@ using FormationDecision =
 Result<std::vector<CommittedSetting>> majority_settings(std::vector<CommittedSetting> own,
                                                         std::vector<CommittedSetting> others,
                                                         std::size_t founders);
+
+/// Returns the advice that `node` must get `seed` as a seed before it admits other nodes.
+std::string needs_seed(std::string_view node, std::string_view seed);
 
 /// During cluster formation, a node may promise to join only the cluster of one particular node.
 /// This says whether such a promise allows it to join a given cluster.

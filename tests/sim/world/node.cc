@@ -526,8 +526,16 @@ std::vector<Address> SimNode::current_seeds() const {
 
 void SimNode::resolve_seeds() {
   step_membership([this](Membership& membership, LocalTime) {
-    membership.set_resolved_seeds({current_seeds()});
+    resolved_seeds_.addresses = current_seeds();
+    membership.set_resolved_seeds(resolved_seeds_);
   });
+}
+
+/// A cluster of one can grow only if its seed may stand for more nodes, as a DNS name does.
+void SimNode::let_seed_grow() {
+  if (cluster_.plan().nodes == 1 && !std::exchange(resolved_seeds_.may_grow, true)) {
+    membership_->set_resolved_seeds(resolved_seeds_);
+  }
 }
 
 MembershipConfig SimNode::membership_config() const {
@@ -603,6 +611,10 @@ void SimNode::start() {
        (record.replicas_bootstrapping ? ", its replicas bootstrapping" : ""));
   cluster_.membership_checker().started(number_);
   membership_ = std::make_unique<Membership>(membership_config(), *this);
+  resolved_seeds_ = {};
+  if (record.cluster_config != nullptr) {
+    let_seed_grow();
+  }
   // Until each shard has reported its progress, no bootstrap or handoff counts as complete.
   membership_->set_progress(MemberProgress{0, {}, true}, local_time());
   step_membership(
@@ -616,6 +628,9 @@ void SimNode::note_clock() {
 }
 
 void SimNode::after_membership_step() {
+  if (membership_->cluster_config() != nullptr) {
+    let_seed_grow();
+  }
   cluster_.oracle().note_clock_error(membership_->clock_error_ms());
   for (const auto& driver : shards_) {
     if (driver != nullptr) {

@@ -218,6 +218,7 @@ class SimNode final : public membership::MembershipPorts {
   void flush_done(uint64_t token, const Result<>& result);
   void change_done(uint64_t token, const Result<uint64_t>& result);
   void note_clock();
+  void let_seed_grow();
   void after_membership_step();
   void arm_timer();
   void install_in_shard(uint8_t shard,
@@ -255,6 +256,7 @@ class SimNode final : public membership::MembershipPorts {
   uint32_t lanes_ = 1;  // The LogGroups::lanes with which the process started.
   membership::Address address_ = address_of(number_);
   std::vector<membership::Address> seeds_;
+  membership::ResolvedSeeds resolved_seeds_;
   Disk disk_;
 
   // The state of the running process.

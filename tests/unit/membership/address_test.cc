@@ -29,8 +29,8 @@ class Addresses : public testing::TestWithParam<bool> {
     return node;
   }
 
-  /// Crashes a node and changes its address and seeds.
-  void relocate(std::size_t node, std::size_t to, const Indexes& seeds) {
+  /// Crashes a node and changes its address and seeds. No node has the default seed's address.
+  void relocate(std::size_t node, std::size_t to, const Indexes& seeds = {99}) {
     world_.crash(node);
     world_.move(node, to);
     world_.config(node).seeds.clear();
@@ -61,15 +61,15 @@ class Addresses : public testing::TestWithParam<bool> {
 
 INSTANTIATE_TEST_SUITE_P(Named, Addresses, testing::Bool());
 
-TEST_P(Addresses, AllMoveAndMeetThroughASeedThatHasNoSeeds) {
-  relocate(0, 10, {});
+TEST_P(Addresses, AllMoveAndMeetThroughASeedWhoseOwnSeedsAreGone) {
+  relocate(0, 10);
   relocate(1, 11, {10});
   relocate(2, 12, {10});
   start_all();
   ASSERT_TRUE(meet(all_));
   world_.run_ms(100);
   for (const std::size_t node : all_) {
-    relocate(node, 10 + node, {});
+    relocate(node, 10 + node);
   }
   start_all();
   EXPECT_TRUE(meet(all_)) << "The learned addresses were not stored.";
@@ -88,7 +88,7 @@ TEST_P(Addresses, MembersFindEachOtherAfterAnyPermutation) {
 
 TEST_P(Addresses, MemberAtTheAddressOfOneThatIsDownCountsOnce) {
   world_.crash(2);
-  relocate(1, 2, {});
+  relocate(1, 2);
   world_.start(1);
   world_.run_ms(5'000);
   EXPECT_EQ(world_.machine(0).members_up(), 2U);
@@ -105,7 +105,7 @@ TEST_P(Addresses, MemberAtTheAddressOfOneThatIsDownCountsOnce) {
 }
 
 TEST_P(Addresses, EmptyNodeAtAFormerAddressJoinsAsANewMember) {
-  relocate(2, 12, {});
+  relocate(2, 12);
   world_.start(2);
   ASSERT_TRUE(meet(all_));
   world_.move(add({0}), 2);
@@ -114,7 +114,7 @@ TEST_P(Addresses, EmptyNodeAtAFormerAddressJoinsAsANewMember) {
 }
 
 TEST_P(Addresses, NamedNodeDoesNotReplaceTheMemberWhoseAddressItHas) {
-  relocate(2, 12, {});
+  relocate(2, 12);
   world_.move(add({0}), 2);
   world_.config(3).name = "other";
   world_.start(3);
@@ -157,11 +157,11 @@ TEST_P(Addresses, CopiesStopAndTheOriginalsKeepRunning) {
 TEST_P(Addresses, OutdatedDirectoryOverridesNewerEntries) {
   world_.copy_disk(2, add({}));
   for (const std::size_t to : {12, 13}) {
-    relocate(2, to, {});
+    relocate(2, to);
     world_.start(2);
     ASSERT_TRUE(meet(all_));
   }
-  relocate(2, 2, {});
+  relocate(2, 2);
   world_.copy_disk(3, 2);
   world_.start(2);
   EXPECT_TRUE(meet(all_));

@@ -124,7 +124,7 @@ TEST(JoinRequests, AnUnansweredRequestFailsAtItsDeadline) {
   World world(44);
   world.add({});
   world.config(world.add({0})).auto_join = false;
-  world.start(0);
+  world.start_growable(0);
   world.start(1);
   world.run_ms(3'000);
   world.hang(0, true);

@@ -113,6 +113,30 @@ TEST(FormationRandom, ConnectedNodesFormExactlyOneCluster) {
   EXPECT_LT(founded_early, 550u);
 }
 
+TEST(FormationRandom, WhateverItsSeedsAWipedMemberThatIsCutOffFormsNoCluster) {
+  std::size_t wiped = 0;
+  for (uint64_t prng_seed = 1; prng_seed <= 200; ++prng_seed) {
+    SCOPED_TRACE("prng_seed " + std::to_string(prng_seed));
+    World world(prng_seed);
+    const std::size_t count = 2 + prng_seed % 4;
+    add_randomly(world, count, false);
+    calm(world, count);
+    world.run_ms(8'000);
+    world.set_loss(1);
+    for (std::size_t node = 0; node < count; ++node) {
+      if (const auto cluster = world.driver(node).installed;
+          cluster != nullptr && cluster->members.size() > 1) {
+        world.wipe(node);
+        world.start(node);
+        world.run_ms(5'000);
+        ASSERT_EQ(world.driver(node).installed, nullptr);
+        ++wiped;
+      }
+    }
+  }
+  EXPECT_GT(wiped, 100u);
+}
+
 TEST(FormationRandom, HoweverTheSeedsChangeNoTwoClustersShareAMember) {
   std::size_t members = 0;
   for (uint64_t prng_seed = 1; prng_seed <= 1'500; ++prng_seed) {

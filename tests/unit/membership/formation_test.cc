@@ -46,6 +46,18 @@ std::size_t lowest_of(World& world, const Nodes& nodes) {
                                    [&](std::size_t node) { return world.machine(node).self(); });
 }
 
+/// Makes the node hear its own greeting, as it does when it dials another name of its address.
+void hear_itself_at(World& world, std::size_t node, const Address& alias) {
+  Hello hello;
+  hello.sender = world.sender(node);
+  hello.dialed = alias;
+  hello.member.id = hello.sender.node;
+  hello.member.directory = hello.sender.directory;
+  hello.member.client_address = {World::address(node).host, 7000};
+  hello.member.peer_address = World::address(node);
+  world.inject(node, World::address(node), hello);
+}
+
 TEST(Formation, NodeWithoutSeedsFormsItsOwnCluster) {
   World world(1);
   world.add({});
@@ -126,15 +138,7 @@ TEST(Formation, OneAddressUnderTwoNamesIsOneMember) {
   world.start(1);
   world.run_ms(3'000);
   ASSERT_FALSE(world.machine(0).cluster_config());
-  // The driver dials localhost:17000 and the node hears itself.
-  Hello hello;
-  hello.sender = {world.machine(0).self(), world.machine(0).record().directory_id, 0};
-  hello.dialed = {"localhost", 17000};
-  hello.member.id = hello.sender.node;
-  hello.member.directory = hello.sender.directory;
-  hello.member.client_address = {"127.0.0.1", 7000};
-  hello.member.peer_address = World::address(0);
-  world.inject(0, World::address(0), hello);
+  hear_itself_at(world, 0, {"localhost", 17000});
   EXPECT_TRUE(runs_until_one_cluster(world, {0, 1}));
 }
 
@@ -227,14 +231,14 @@ TEST(Formation, FounderWithALostDiskComesBackAsTheMemberItWas) {
   EXPECT_TRUE(world.driver(founder).is_bootstrapping);
 }
 
-TEST(Formation, MemberNeedsNoSeedToComeBack) {
+TEST(Formation, MemberComesBackAlthoughItsSeedsAreGone) {
   World world(10);
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, all);
   ASSERT_TRUE(runs_until_one_cluster(world, all));
   for (const std::size_t node : all) {
     world.crash(node);
-    world.config(node).seeds.clear();
+    world.config(node).seeds = {World::address(9)};
   }
   world.start(1);
   EXPECT_TRUE(world.machine(1).cluster_config());
@@ -243,6 +247,51 @@ TEST(Formation, MemberNeedsNoSeedToComeBack) {
   world.start(0);
   world.start(2);
   EXPECT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 1'000));
+}
+
+TEST(Formation, NodeThatWouldFormAloneAdmitsNobodyUntilItHasASeed) {
+  for (const Nodes& seeds : {Nodes{}, Nodes{0}}) {
+    World world(18);
+    world.add(seeds);
+    world.add({0});
+    start_all(world, {0, 1});
+    world.run_ms(10'000);
+    EXPECT_FALSE(world.machine(1).cluster_config());
+    const std::string advice = "add `seed " + World::text(1) + "` to its configuration";
+    EXPECT_THAT(world.driver(0).log, testing::Contains(HasSubstr(advice)).Times(1));
+    EXPECT_THAT(std::string(world.machine(1).waiting_reason()), HasSubstr(advice));
+    for (const std::size_t node : {0, 1}) {
+      const ChangeToken join = world.request_change(node, {.node = World::text(1 - node)});
+      EXPECT_THAT(world.change_outcome(node, join), HasSubstr("admits no members")) << node;
+    }
+
+    world.config(0).seeds = {World::address(1)};
+    world.restart(0);
+    EXPECT_TRUE(runs_until_one_cluster(world, {0, 1}));
+  }
+}
+
+TEST(Formation, MemberThatWouldFormAloneStopsAndSuggestsSeeds) {
+  const Address alias{"127.0.0.99", 17000};
+  for (const auto& seeds : {std::vector<Address>{}, {World::address(0)}, {alias}}) {
+    World world(19);
+    const Nodes all = add_all_naming_all(world, 3);
+    start_all(world, all);
+    ASSERT_TRUE(runs_until_one_cluster(world, all));
+    world.config(0).seeds = seeds;
+    world.restart(0);
+    if (std::ranges::contains(seeds, alias)) {
+      ASSERT_EQ(fatal_of(world, 0), "");
+      hear_itself_at(world, 0, alias);
+    }
+    EXPECT_THAT(fatal_of(world, 0), HasSubstr("`seed " + World::text(1) + "`"));
+    EXPECT_THAT(fatal_of(world, 0), HasSubstr("`seed " + World::text(2) + "`"));
+
+    world.config(0).seeds = {World::address(1)};
+    world.restart(0);
+    EXPECT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 5'000));
+    EXPECT_FALSE(world.driver(0).is_bootstrapping);
+  }
 }
 
 TEST(Formation, KeepsItsNameAndTakesAConfiguredOne) {
@@ -358,8 +407,7 @@ TEST(Formation, NonMembersDoNotGetTheTagKeys) {
   World world(16);
   world.add({});
   const std::size_t stranger = world.add({0});
-  world.start(0);
-  world.run_ms(100);
+  world.start_growable(0);
   world.config(stranger).auto_join = false;
   world.start(stranger);
   ASSERT_TRUE(world.run_until(

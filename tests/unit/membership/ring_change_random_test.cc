@@ -22,7 +22,7 @@ class ClusterWithFaults {
       ++count_;
     }
     for (std::size_t node = 0; node < founders; ++node) {
-      world_.start(node);
+      founders == 1 ? world_.start_growable(node) : world_.start(node);
     }
     world_.run_until([&] { return world_.driver(0).installed != nullptr; }, 20'000);
   }

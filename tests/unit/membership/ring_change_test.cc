@@ -48,7 +48,7 @@ class RingChanges : public testing::Test {
       world_.config(world_.add(all)).partition_count = partition_count_;
     }
     for (const std::size_t node : all) {
-      world_.start(node);
+      count == 1 ? world_.start_growable(node) : world_.start(node);
     }
     EXPECT_TRUE(world_.run_until([&] { return world_.all_see_each_other(all); }, 5'000));
     world_.run_ms(1'000);
@@ -755,18 +755,6 @@ TEST_F(RingChanges, ForceOnBothSidesEndsInOneGeneration) {
     }
   }
   EXPECT_EQ(generations.size(), 1u);
-}
-
-TEST_F(RingChanges, ARestartNeedsNoSeed) {
-  const Nodes all = found(3);
-  for (const std::size_t node : all) {
-    world_.config(node).seeds.clear();
-    world_.crash(node);
-  }
-  for (const std::size_t node : all) {
-    world_.start(node);
-  }
-  EXPECT_TRUE(world_.run_until([&] { return world_.all_see_each_other(all); }, 3'000));
 }
 
 TEST_F(RingChanges, AnotherWeightOrZoneIsCommittedAfterARestart) {

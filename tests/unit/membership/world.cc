@@ -131,6 +131,12 @@ void World::resolve(std::size_t node, const std::vector<std::size_t>& listed) {
   }
 }
 
+void World::start_growable(std::size_t node) {
+  start(node);
+  run_until([&] { return driver(node).installed != nullptr; }, 20'000);
+  resolve(node, {node});
+}
+
 void World::start(std::size_t node) {
   Node& started = nodes_[node];
   started.config.survey_id_seed = ++started.incarnation << 32;

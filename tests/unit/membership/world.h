@@ -59,6 +59,8 @@ class World {
   /// Sets the nodes that this node's seed name resolves to. With none, the lookup fails.
   void resolve(std::size_t node, const std::vector<std::size_t>& listed);
   void start(std::size_t node);
+  /// Lets the node form a cluster alone, and then gives it a seed name so that it admits others.
+  void start_growable(std::size_t node);
   /// The process dies: unsynced writes may or may not reach the disk, the others' links break.
   void crash(std::size_t node);
   /// Crashes the node and starts it again from its disk.
