@@ -200,7 +200,7 @@ class LoneNodesTest(unittest.TestCase):
         redis_cli(used.port, "SET", "key", "kept")
         used.stop()
         self.restart_with_seeds(first)
-        wait_until(lambda: first.log().count(f"no answer yet from 127.0.0.1:{used.peer_port}\n") > 1, TIMEOUT_S,
+        wait_until(lambda: first.log().count(f"127.0.0.1:{second.peer_port} admits no members") > 1, TIMEOUT_S,
                    "the node keeps waiting instead of joining the empty one")
         used.start()
         first.wait_for_log("two clusters", TIMEOUT_S)

@@ -271,6 +271,19 @@ TEST(Formation, NodeThatWouldFormAloneAdmitsNobodyUntilItHasASeed) {
   }
 }
 
+TEST(Formation, NodeJoinsALoneFounderOnlyAfterAllSeedsHaveAnswered) {
+  World world(20);
+  world.start_growable(world.add({}));
+  world.add({0, 2});
+  world.add({0});
+  world.start(1);
+  world.run_ms(10'000);
+  EXPECT_FALSE(world.machine(1).cluster_config());
+  EXPECT_TRUE(world.has_logged(1, "no answer yet from " + World::text(2)));
+  world.start(2);
+  EXPECT_TRUE(runs_until_one_cluster(world, {0, 1, 2}));
+}
+
 TEST(Formation, MemberThatWouldFormAloneStopsAndSuggestsSeeds) {
   const Address alias{"127.0.0.99", 17000};
   for (const auto& seeds : {std::vector<Address>{}, {World::address(0)}, {alias}}) {
