@@ -125,7 +125,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   const NodeContext context_{config_, state_, log_, shared_, workers_, *this};
   UserDirectory users_{config_, *this, *this, log_};
   PeerChannel channel_{context_};
-  TlsRoster tls_roster_{channel_.surveys(), [this] { views_.refresh(); }};
+  TlsRoster tls_roster_{channel_, [this] { views_.refresh(); }};
   Listeners listeners_{context_, channel_, users_, tls_roster_};
   StorageMonitor monitor_{context_, storage_, channel_, std::bind_front(&Node::restart_node, this)};
   NodeRecordWriter record_writer_;

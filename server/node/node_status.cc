@@ -34,12 +34,20 @@ void NodeStatus::report_info(worker::Requester requester, std::vector<std::strin
       report);
 }
 
+Result<> NodeStatus::readiness() const {
+  Result<> ready = sources_.check_ready();
+  if (const std::string mismatch = channel_.link_mismatch(); !ready && !mismatch.empty()) {
+    return make_error(ready.error() + "; " + mismatch);
+  }
+  return ready;
+}
+
 void NodeStatus::render_page(admin::AdminPage page, const admin::Respond& respond) {
   switch (page) {
     case admin::AdminPage::kHealth:
       return respond(admin::health_page());
     case admin::AdminPage::kReadiness:
-      return respond(admin::readiness_page(sources_.check_ready()));
+      return respond(admin::readiness_page(readiness()));
     case admin::AdminPage::kMetrics:
       return worker::collect_worker_metrics(
           context_.workers, [this, respond](std::vector<metrics::WorkerMetrics> workers) {
@@ -139,7 +147,7 @@ metrics::NodeMetrics NodeStatus::snapshot(std::vector<metrics::WorkerMetrics> wo
     metrics.save_elapsed_s = (io::Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
   }
   metrics.loading = !context_.state.is_ready;
-  metrics.readiness = sources_.check_ready();
+  metrics.readiness = readiness();
   return metrics;
 }
 

@@ -45,6 +45,8 @@ class NodeStatus {
   void add_damaged_records(uint64_t count) { inventory_damaged_ += count; }
 
  private:
+  /// Adds to the reason why the node is not ready any setting that keeps it from its peers.
+  Result<> readiness() const;
   std::string ring_status(const session::RingMetrics& sum) const;
   metrics::NodeMetrics snapshot(std::vector<metrics::WorkerMetrics> workers) const;
 

@@ -53,6 +53,14 @@ bool is_requirepass(const RuntimeConfig::Settings::value_type& setting) {
   return resp::equals_ignoring_case(setting.first, "requirepass");
 }
 
+bool is_tls(const RuntimeConfig::Settings::value_type& setting) {
+  return resp::lower_case(setting.first).starts_with("tls-");
+}
+
+Result<> refuse_tls(const std::string& directive, const std::string& why) {
+  return refuse_setting(directive, "Unable to update TLS configuration: " + why);
+}
+
 }  // namespace
 
 void RuntimeConfig::set(worker::Requester requester, const Settings& settings) {
@@ -79,12 +87,9 @@ Result<> RuntimeConfig::try_set(worker::Requester requester, const Settings& set
     record_durability(requester, settings, durability);
     return {};
   }
-  const auto is_tls = [](const auto& setting) {
-    return resp::lower_case(setting.first).starts_with("tls-");
-  };
   if (const auto first = std::ranges::find_if(settings, is_tls); first != settings.end()) {
     if (const Result<> loaded = parts_.listeners.load_tls(changed); !loaded) {
-      return refuse_setting(first->first, "Unable to update TLS configuration: " + loaded.error());
+      return refuse_tls(first->first, loaded.error());
     }
   }
   apply(requester, settings, std::move(changed));
@@ -103,6 +108,12 @@ Result<> RuntimeConfig::set_for_cluster(worker::Requester requester, const Setti
   Settings local;
   std::ranges::partition_copy(settings, std::back_inserter(shared), std::back_inserter(local),
                               std::bind_front(&RuntimeConfig::is_shared, this));
+  // The commit cannot be undone, so TLS settings that do not load must fail before it.
+  if (const auto first = std::ranges::find_if(local, is_tls); first != local.end()) {
+    if (const auto loaded = tls::load_contexts(changed); !loaded) {
+      return refuse_tls(first->first, loaded.error());
+    }
+  }
   if (parts_.channel.cluster_config() == nullptr) {
     const auto is_unchanged = [&](const auto& setting) {
       const auto print = config::find_directive(setting.first)->value.print;
@@ -261,10 +272,8 @@ Result<> RuntimeConfig::check_conflicts(const Settings& settings, const config::
       parts_.users.lacks_secret()) {
     return refuse_setting("requirepass", config::kUsersNeedSecret);
   }
-  if (changed.requires_peer_tls() && !config_->requires_peer_tls()) {
-    if (const Result<> allowed = check_may_require_tls(changed); !allowed) {
-      return refuse_setting("tls-peers", allowed.error());
-    }
+  if (const Result<> allowed = check_peer_tls(changed); !allowed) {
+    return refuse_setting("tls-peers", allowed.error());
   }
   if (weakens_durability && parts_.storage.are_writes_held()) {
     return refuse_setting("durability",
@@ -286,14 +295,19 @@ Result<> RuntimeConfig::check_conflicts(const Settings& settings, const config::
   return {};
 }
 
-Result<> RuntimeConfig::check_may_require_tls(const config::Config& changed) const {
-  KINDRED_TRY(config::check_peer_port(changed));
-  const report::TlsStatuses statuses = parts_.tls.live();
+Result<> RuntimeConfig::check_peer_tls(const config::Config& changed) const {
+  const bool begins_to_require = changed.requires_peer_tls() && !config_->requires_peer_tls();
+  const bool turns_off = !changed.encrypts_peers() && config_->encrypts_peers();
+  if (begins_to_require) {
+    KINDRED_TRY(config::check_peer_port(changed));
+  }
+  report::TlsStatuses statuses = parts_.tls.live();
   for (const NodeId member : parts_.channel.surveys().live_peers()) {
-    if (!statuses.contains(member) || !statuses.at(member).encrypts_peers) {
+    const report::TlsStatus& status = statuses[member];  // An unknown status counts as no TLS.
+    if ((begins_to_require && !status.encrypts_peers) || (turns_off && status.verifies_peers)) {
       return make_error(
-          "that would cut this node off from members without TLS; set 'tls-peers optional' on all "
-          "nodes first");
+          "that would cut this node off from other members; set 'tls-peers optional' on all nodes "
+          "first");
     }
   }
   return {};

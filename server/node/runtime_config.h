@@ -56,7 +56,8 @@ class RuntimeConfig {
   /// Fails if the node's current state rules out otherwise valid settings.
   Result<> check_conflicts(const Settings& settings, const config::Config& changed,
                            bool weakens_durability) const;
-  Result<> check_may_require_tls(const config::Config& changed) const;
+  /// Fails if a live member could not connect after the change.
+  Result<> check_peer_tls(const config::Config& changed) const;
   /// Returns whether the setting goes into the cluster configuration.
   bool is_shared(const Settings::value_type& setting) const;
   Result<> set_for_cluster(worker::Requester requester, const Settings& settings,

@@ -51,6 +51,13 @@ class PeerLinkEvents {
   virtual void frame_rejected(const std::string& from, std::string_view why) = 0;
 };
 
+inline constexpr std::string_view kPeerLacksTls =
+    "this node has 'tls-peers yes', but a peer has no TLS. To turn on TLS node by node, set "
+    "'tls-peers optional' here and then on the other nodes, and 'yes' only after that";
+inline constexpr std::string_view kUnboundSession =
+    "a peer's TLS session has no channel binding, as with release 1.0. Set 'tls-peers yes' on this "
+    "node";
+
 /// A member in another data centre.
 struct RemotePeer {
   uint64_t distance_us = 0;
@@ -102,6 +109,12 @@ struct LinkContext {
     }
   }
 
+  /// Remembers why the settings of this node and a peer rule out a link.
+  void note_mismatch(std::string_view why) {
+    mismatch = why;
+    mismatch_us = io::Loop::mono_us();
+  }
+
   /// Returns the member at an address if it is in another data centre, and otherwise null.
   RemotePeer* find_remote(const membership::Address& address) {
     const auto found = remote_peers.find(address);
@@ -110,8 +123,8 @@ struct LinkContext {
 
   bool requires_tls() const { return tls != nullptr && tls->verifies(); }
   bool requires_secret() const { return !secret.empty() && !is_secret_optional; }
-  /// Begins a handshake whose proofs are valid only in the TLS session with this binding, so that
-  /// nobody can relay them between two sessions.
+  /// Begins a handshake. `binding` is the TLS channel binding, or empty. It is appended to the
+  /// secrets, so that a man in the middle cannot relay the proofs between two TLS sessions.
   peer::LinkHandshake new_handshake(const std::string& binding, peer::LinkOffer offer = {}) const {
     return peer::LinkHandshake(bound(secret, binding), bound(alternate_secret, binding), offer);
   }
@@ -135,6 +148,8 @@ struct LinkContext {
   metrics::PeerLinkMetrics metrics{};
   /// The time at which each pair of host and rejection reason was last logged.
   std::map<std::pair<std::string, std::string>, uint64_t> logged_us{};
+  std::string mismatch{};
+  uint64_t mismatch_us = 0;
 };
 
 }  // namespace kindred::peers

@@ -178,9 +178,9 @@ void OutgoingLink::reconnect_now() {
 }
 
 void OutgoingLink::match_peer(bool has_tls, bool has_secret) {
-  const bool lags =
-      (has_tls && tls_ == nullptr && context_.tls != nullptr) || (has_secret && !is_proven_);
-  if (up_ && lags) {
+  // A plain link that is still in its handshake would otherwise stay plain.
+  const bool lacks_tls = has_tls && tls_ == nullptr && context_.tls != nullptr;
+  if (lacks_tls || (up_ && has_secret && !is_proven_)) {
     renew();
   } else {
     reconnect_now();
@@ -190,7 +190,7 @@ void OutgoingLink::match_peer(bool has_tls, bool has_secret) {
 void OutgoingLink::connected() {
   const std::string binding = tls_ != nullptr ? tls_->binding() : "";
   if (tls_ != nullptr && binding.empty() && !context_.requires_tls()) {
-    return fail_authentication("the peer's TLS needs 'tls-peers yes' on this node");
+    return fail_for_mismatch(kUnboundSession);
   }
   if (context_.secret.empty()) {
     begin();
@@ -220,7 +220,10 @@ void OutgoingLink::receive_without_secret(std::string_view input) {
     if (!peer::LinkHandshake::offer_in(
              std::string_view(ignored_challenge_).substr(peer::kFrameHeaderBytes))
              .has_optional_secret) {
-      return fail_authentication("the peer requires a cluster-secret, but this node has none");
+      return fail_for_mismatch(
+          "a peer requires a cluster-secret, but this node has none. Give it the secret or, if the "
+          "cluster is getting its first one, restart the peer with 'cluster-secret-alternate none' "
+          "until all nodes have it");
     }
     input.remove_prefix(missing);
   }
@@ -245,10 +248,12 @@ void OutgoingLink::received(size_t bytes) {
   peer::Frame frame;
   peer::FrameStatus status = peer::FrameStatus::kFrame;
   while ((status = reader_->next(&frame)) == peer::FrameStatus::kFrame) {
-    // The proofs cover the offer, so nobody can force two nodes that have TLS to go without it.
+    // Two nodes that have TLS always get a TLS session with a channel binding. The peer offers TLS
+    // only on a connection without one, and the proofs cover that offer, so it cannot be removed.
     if (frame.header.kind == peer::FrameKind::kChallenge && context_.tls != nullptr &&
         peer::LinkHandshake::offer_in(frame.payload).has_tls) {
-      return fail_authentication("TLS failed although the peer offers it");
+      return fail_authentication(
+          "the link was downgraded, or TLS failed although the peer offers it");
     }
     if (!handle_handshake_frame(frame)) {
       fail_authentication("the peer has a different cluster-secret, or none");
@@ -330,9 +335,14 @@ void OutgoingLink::closed(std::string_view reason) {
     context_.events.link_refused(address_);
   } else if (tls_ != nullptr && !up_ && !handshake_ && !context_.requires_tls() &&
              (reason == tls::kPeerWithoutTls || !context_.requires_secret())) {
-    return dial(/*tries_tls=*/false);  // A peer without a secret sends no greeting.
+    // A peer without TLS sends its challenge and hangs up, or only hangs up if it has no secret.
+    return dial(/*tries_tls=*/false);
   }
-  if (reason.starts_with("TLS")) {
+  if (reason == tls::kPeerWithoutTls) {
+    fail_for_mismatch(kPeerLacksTls);
+  } else if (reason.starts_with("TLS:")) {
+    fail_for_mismatch(reason);
+  } else if (reason.starts_with("TLS")) {
     fail_authentication(reason);
   } else if (reader_ && !up_) {
     fail_authentication(
@@ -485,7 +495,9 @@ void OutgoingLink::append(std::string_view frame) {
 
 void OutgoingLink::on_connect_timeout() {
   if (handshake_) {
-    fail_authentication("the peer did not complete the cluster-secret handshake in time");
+    fail_authentication(
+        "the peer did not complete the cluster-secret handshake in time. If it is not stalled, it "
+        "has 'tls-peers yes' or no secret, and its log says what to change");
   } else {
     fail();
   }
@@ -495,6 +507,11 @@ void OutgoingLink::fail_authentication(std::string_view why) {
   ++context_.metrics.unproven_links;
   context_.log_rejection({address_.host, address_.port}, why);
   fail();
+}
+
+void OutgoingLink::fail_for_mismatch(std::string_view why) {
+  context_.note_mismatch(why);
+  fail_authentication(why);
 }
 
 void OutgoingLink::fail() {

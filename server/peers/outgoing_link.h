@@ -41,8 +41,8 @@ class OutgoingLink final : public io::TcpHandler {
   /// Repeats the hello frame, if the link is established.
   void send_hello();
   void skip_to(const peer::ResumeOffset& offset) { large_.skip_to(offset); }
-  /// Reports that the peer has opened a link of its own. This link then reconnects if it is down,
-  /// or if it lacks TLS or the secret, which the peer has turned out to have.
+  /// Reports that the peer has opened a link to this node, and whether that uses TLS and the
+  /// secret. This link reconnects if it is down or less protected than that one.
   void match_peer(bool has_tls, bool has_secret);
   /// Authenticates again on a new connection, as soon as no frame is waiting for the current one.
   void renew();
@@ -92,7 +92,8 @@ class OutgoingLink final : public io::TcpHandler {
   /// Reconnects without waiting for the backoff.
   void reconnect_now();
   void dial(bool tries_tls = true);
-  /// Handles input if this node has no secret: credits, after a challenge that it may ignore.
+  /// Handles input if this node has no secret. The input consists of credits, after the challenge
+  /// of a peer whose secret is optional.
   void receive_without_secret(std::string_view input);
   std::string hello_frame() const;
   /// Processes one handshake frame. Returns false if the peer fails authentication.
@@ -108,6 +109,8 @@ class OutgoingLink final : public io::TcpHandler {
   void append(std::string_view frame);
   void on_connect_timeout();
   void fail_authentication(std::string_view why);
+  /// Like fail_authentication(), for a cause that only a change of settings removes.
+  void fail_for_mismatch(std::string_view why);
   /// Handles a connection failure. A healthy peer also closes the link if it receives a corrupt
   /// frame, so an established link is first reconnected immediately. It is reported as down only if
   /// that attempt fails too, or if it breaks again within a second.

@@ -11,6 +11,18 @@
 #include "server/tls/tls_connection.h"
 
 namespace kindred::peers {
+namespace {
+
+constexpr std::string_view kPeerLacksSecret =
+    "this node requires a cluster-secret, but a peer has none. Give the peer the secret or, if the "
+    "cluster is getting its first one, restart this node with 'cluster-secret-alternate none' "
+    "until "
+    "all nodes have it";
+constexpr std::string_view kSecretsDiffer =
+    "a peer has a different cluster-secret. To change it node by node, keep the old one as "
+    "cluster-secret-alternate until all nodes have the new one";
+
+}  // namespace
 
 /// A link opened by another node. It sends only the cluster-secret handshake and credits for
 /// batches.
@@ -51,7 +63,6 @@ class IncomingLink final : public io::TcpHandler {
   /// Processes all complete frames. Returns false if the link was closed, which destroys this
   /// object.
   bool handle_frames();
-  bool use_tls(std::unique_ptr<tls::TlsConnection> connection);
   void switch_to_tls(std::string_view input);
   bool handle_part(std::string_view part);
   void return_credits();
@@ -64,6 +75,8 @@ class IncomingLink final : public io::TcpHandler {
   bool authenticate(const peer::Frame& frame);
   bool handle_frame(const peer::Frame& frame);
   void reject(std::string_view why);
+  /// Like reject(), for a cause that only a change of settings removes.
+  void reject_for_mismatch(std::string_view why);
   void close();
 
   LinkContext& context_;
@@ -90,28 +103,22 @@ class IncomingLink final : public io::TcpHandler {
 
 bool IncomingLink::adopt(int socket) {
   is_authenticated_ = context_.secret.empty();
-  if (context_.requires_tls()) {
-    return use_tls(tls::TlsConnection::adopt(context_.loop, socket, *this, *context_.tls));
-  }
   // A plain peer waits for the challenge. One that begins with TLS skips it.
   connection_ = io::TcpConnection::adopt(context_.loop, socket, *this);
-  return connection_ != nullptr && send_challenge();
-}
-
-bool IncomingLink::use_tls(std::unique_ptr<tls::TlsConnection> connection) {
-  tls_ = connection.get();
-  connection_ = std::move(connection);
-  return tls_ != nullptr;
+  return connection_ != nullptr && (context_.requires_tls() || send_challenge());
 }
 
 void IncomingLink::switch_to_tls(std::string_view input) {
   if (context_.tls == nullptr) {
-    return reject("the peer uses TLS, which tls-peers does not enable on this node");
+    return reject(
+        "the peer asked for TLS, which is off on this node. If it has 'tls-peers yes', change that "
+        "to 'optional' until all nodes have TLS");
   }
   std::unique_ptr<io::TcpConnection> tcp(static_cast<io::TcpConnection*>(connection_.release()));
-  use_tls(tls::TlsConnection::take_over(context_.loop, std::move(tcp), *this, *context_.tls))
-      ? tls_->feed(input)
-      : close();
+  auto secure = tls::TlsConnection::take_over(context_.loop, std::move(tcp), *this, *context_.tls);
+  tls_ = secure.get();
+  connection_ = std::move(secure);
+  tls_ != nullptr ? tls_->feed(input) : close();
 }
 
 void IncomingLink::set_cluster(membership::ClusterId cluster_id) {
@@ -132,7 +139,7 @@ void IncomingLink::received(size_t bytes) {
       return switch_to_tls(input);
     }
     if (context_.requires_tls()) {
-      return reject("the peer does not use TLS");
+      return reject_for_mismatch(kPeerLacksTls);
     }
   }
   context_.metrics.bytes_received += bytes;
@@ -181,7 +188,7 @@ bool IncomingLink::has_stalled() {
 void IncomingLink::connected() {
   binding_ = tls_->binding();
   if (binding_.empty() && !context_.requires_tls()) {
-    reject("the peer's TLS needs 'tls-peers yes' on this node");
+    reject(kUnboundSession);
   } else if (!send_challenge()) {
     close();
   }
@@ -224,7 +231,8 @@ bool IncomingLink::handle_frames() {
     if (!is_authenticated_) {
       if (!authenticate(frame)) {
         ++context_.metrics.unproven_links;
-        reject("the peer has a different cluster-secret, or none");
+        reject_for_mismatch(frame.header.kind == peer::FrameKind::kHello ? kPeerLacksSecret
+                                                                         : kSecretsDiffer);
         return false;
       }
       continue;
@@ -317,7 +325,7 @@ bool IncomingLink::send_challenge() {
     return true;
   }
   handshake_ =
-      context_.new_handshake(binding_, {.has_tls = context_.tls != nullptr && tls_ == nullptr,
+      context_.new_handshake(binding_, {.has_tls = context_.tls != nullptr && binding_.empty(),
                                         .has_optional_secret = context_.is_secret_optional});
   return send_handshake(peer::FrameKind::kChallenge, handshake_->challenge());
 }
@@ -329,7 +337,7 @@ bool IncomingLink::send_handshake(peer::FrameKind kind, std::string_view payload
 }
 
 bool IncomingLink::authenticate(const peer::Frame& frame) {
-  const auto welcome = frame.header.kind == peer::FrameKind::kAnswer
+  const auto welcome = frame.header.kind == peer::FrameKind::kAnswer && handshake_
                            ? handshake_->welcome(frame.payload)
                            : std::nullopt;
   if (!welcome || !send_handshake(peer::FrameKind::kWelcome, *welcome)) {
@@ -381,6 +389,11 @@ void IncomingLink::reject(std::string_view why) {
   close();
 }
 
+void IncomingLink::reject_for_mismatch(std::string_view why) {
+  context_.note_mismatch(why);
+  reject(why);
+}
+
 void IncomingLink::close() {
   if (peer::PartialFrame parts = large_.interrupt(); parts.frame != nullptr) {
     context_.interrupted[from_.peer_address] = {std::move(parts), io::Loop::mono_us()};
@@ -413,6 +426,11 @@ void PeerLinks::set_tls(std::shared_ptr<const tls::TlsContext> tls) {
   if (before != std::pair(context_.tls != nullptr, context_.requires_tls())) {
     renew_links();
   }
+}
+
+std::string PeerLinks::mismatch() const {
+  constexpr uint64_t kRecentUs = 10'000'000;  // A peer tries again several times within this.
+  return io::Loop::mono_us() < context_.mismatch_us + kRecentUs ? context_.mismatch : "";
 }
 
 void PeerLinks::renew_links() {

@@ -85,6 +85,9 @@ class PeerLinks {
   /// Closes idle outgoing links. Call this periodically.
   void forget_unused();
 
+  /// If a link has just failed because the TLS settings or secrets of its ends differ, returns the
+  /// cause and its remedy. Otherwise the result is empty.
+  std::string mismatch() const;
   const metrics::PeerLinkMetrics& metrics() const { return context_.metrics; }
   metrics::WanTraffic wan_traffic(const membership::Address& address) const {
     const auto found = context_.remote_peers.find(address);

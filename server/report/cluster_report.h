@@ -27,7 +27,8 @@ struct Observation {
   health::Reports live;  // The last known condition of each member that is considered up.
   std::map<NodeId, uint64_t> silent_ms;  // The time since each member was last heard from, if ever.
   std::map<NodeId, NodeReport> answers;
-  TlsStatuses tls;  // Of the live members that have told it.
+  TlsStatuses tls;            // The live members that have sent their status.
+  std::string link_mismatch;  // Which settings have just kept a peer from connecting, or empty.
 
   int64_t time_s() const { return static_cast<int64_t>(time_ms / 1000); }
 };

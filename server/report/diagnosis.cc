@@ -362,6 +362,10 @@ Finding check_down_nodes(const ClusterReport& report) {
   } else {
     remedy = majority_remedy(report);
   }
+  if (const std::string& mismatch = report.observed().link_mismatch; !mismatch.empty()) {
+    remedy =
+        std::format("A link has just failed: {}. If that is not the cause: {}", mismatch, remedy);
+  }
   return Problem{
       .code = "node-down",
       .severity = Severity::kWarning,
@@ -688,7 +692,8 @@ Finding check_expired_certificates(const ClusterReport& report) {
                  .nodes = expired};
 }
 
-// Certificates that last only days are renewed late by design, so their age decides the severity.
+// Short-lived certificates are always close to expiry, so only one in its last quarter is a
+// warning.
 Finding check_expiring_certificates(const ClusterReport& report) {
   constexpr int64_t kDayS = 86'400;
   Problem problem{
@@ -720,7 +725,7 @@ Finding check_encryption(const ClusterReport& report) {
   const auto is_lenient = [](const NodeSummary& node) {
     return node.tls != nullptr && node.tls->encrypts_peers && !node.tls->verifies_peers;
   };
-  // A member that has had time to tell its status and has not is one of release 1.0.
+  // A member that has run for this long without sending its status runs release 1.0.
   constexpr uint64_t kTellingS = 5;
   const Names plain = names_where(report, [](const NodeSummary& node) {
     return node.tls != nullptr ? !node.tls->encrypts_peers

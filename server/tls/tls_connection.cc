@@ -88,8 +88,11 @@ std::string TlsConnection::binding() const {
   unsigned protocol_size = 0;
   SSL_get0_alpn_selected(state_.get(), &protocol, &protocol_size);
   std::string bytes(32, '\0');
+  // Without the extension of RFC 7627, a man in the middle can give two TLS 1.2 sessions one key.
+  const bool is_unique =
+      SSL_version(state_.get()) >= TLS1_3_VERSION || SSL_get_extms_support(state_.get()) == 1;
   const bool is_bound =
-      protocol_size != 0 &&
+      protocol_size != 0 && is_unique &&
       SSL_export_keying_material(state_.get(), reinterpret_cast<unsigned char*>(bytes.data()),
                                  bytes.size(), kLabel.data(), kLabel.size(), nullptr, 0, 0) == 1;
   return is_bound ? bytes : "";

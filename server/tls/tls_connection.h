@@ -11,8 +11,7 @@
 namespace kindred::tls {
 
 /// The reason that TcpHandler::closed() receives if the server greeted in plain text and hung up.
-inline constexpr std::string_view kPeerWithoutTls =
-    "TLS is off at the peer; set 'tls-peers optional' on all nodes before 'yes' on any";
+inline constexpr std::string_view kPeerWithoutTls = "TLS is off at the peer";
 
 /// Returns whether `input`, which must not be empty, could be the start of a TLS stream.
 inline bool starts_with_record(std::string_view input) {
@@ -42,8 +41,8 @@ class TlsConnection final : public io::Connection, private io::TcpHandler {
 
   /// Processes bytes from the network. The handler's callbacks may destroy this object.
   void feed(std::string_view input);
-  /// Returns bytes that only the two ends of this TLS session know, if both are peers that bind
-  /// their proofs of the cluster secret to it. Otherwise the result is empty.
+  /// Returns the session's channel binding (RFC 9266), which only its two ends know. The result is
+  /// empty unless the other end has announced through ALPN that it uses the binding too.
   std::string binding() const;
 
   void start_reading() override;

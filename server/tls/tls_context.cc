@@ -29,7 +29,7 @@ int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   return static_cast<int>(given);
 }
 
-/// The ALPN list with which a peer says that it binds its proofs to the session.
+/// The ALPN protocol of peers that use the channel binding. See TlsConnection::binding().
 constexpr unsigned char kBoundProtocol[] = "\x09kindred/2";
 
 int select_bound_protocol(SSL*, const unsigned char** chosen, unsigned char* chosen_size,
@@ -80,6 +80,19 @@ Result<> load_files(SSL_CTX* context, const config::Config& config) {
   return {};
 }
 
+/// A node presents its certificate at both ends of its links, but public CAs issue certificates for
+/// servers only.
+Result<> check_peer_purposes(SSL_CTX* context, const config::Config& config) {
+  for (const int purpose : {X509_PURPOSE_SSL_CLIENT, X509_PURPOSE_SSL_SERVER}) {
+    if (X509_check_purpose(SSL_CTX_get0_certificate(context), purpose, 0) != 1) {
+      return make_error("tls-cert-file '" + config.tls_cert_file +
+                        "' is not valid for both server and client authentication, which "
+                        "'tls-peers yes' needs; use one that is, or 'tls-peers optional'");
+    }
+  }
+  return {};
+}
+
 /// Returns 0 for a malformed time.
 int64_t unix_seconds(const ASN1_TIME* time) {
   std::tm parts{};
@@ -95,7 +108,7 @@ Result<Validity> validity_of(SSL_CTX* context) {
                           SSL_CTX_get0_certificate(context), intermediates) != 1) {
     return tls_failure("tls-cert-file");
   }
-  // This only collects the chain. It is for the other end to judge it, which may know other CAs.
+  // Only collect the chain. The other end verifies it, and may trust other CAs.
   X509_STORE_CTX_set_verify_cb(search.get(), [](int, X509_STORE_CTX*) { return 1; });
   if (X509_verify_cert(search.get()) != 1) {
     return tls_failure("tls-cert-file");
@@ -151,6 +164,9 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::load(const config::Config&
   const Result<> loaded = load_files(raw, config);
   SSL_CTX_set_default_passwd_cb_userdata(raw, nullptr);
   KINDRED_TRY(loaded);
+  if (is_for_peers && config.requires_peer_tls()) {
+    KINDRED_TRY(check_peer_purposes(raw, config));
+  }
   const Result<Validity> validity = validity_of(raw);
   KINDRED_TRY(validity);
   context->validity_ = *validity;

@@ -15,13 +15,15 @@ import unittest
 import redis
 import tls_test
 from harness.clients import connect, connect_to, metric, repeat_during
-from harness.cluster import SECRET, Cluster, ctl_program
+from harness.cluster import SECRET, Cluster, ctl_program, redis_cli
 from harness.process import free_port
 from harness.wait import wait_until
 
 TIMEOUT_S = 60
 UNREACHABLE = 3
 DAY_S = 86400
+FRAME_MAGIC = b"KINDREDP"
+OP_NO_EMS = 1  # OpenSSL's option that turns off the extension of RFC 7627.
 
 
 def as_map(fields):
@@ -195,6 +197,19 @@ class CertificatesTest(TlsClusterTestCase):
         self.await_problems(observer, "certificate-expiring")
         self.assertEqual(problems(observer)["certificate-expiring"]["nodes"], [node.name])
 
+    def test_a_certificate_for_servers_only_is_refused_where_peers_would_refuse_it(self):
+        cluster = self.create(1, {**SECRET, "tls-peers": "yes"})
+        node, = cluster.nodes
+        self.give_certificate(node)
+        cluster.start()
+        self.authority.sign(node.name, days=50, usage="serverAuth")
+        wait_until(lambda: "both server and client authentication" in node.log(), TIMEOUT_S, "it notices the files")
+        self.assertEqual(self.days_left(node), 100)
+        connect(node).config_set("tls-peers", "optional")
+        self.assertEqual(self.days_left(node), 50)
+        self.assertRaisesRegex(redis.ResponseError, "both server and client",
+                               connect(node).config_set, "tls-peers", "yes")
+
     def test_no_node_may_stop_while_a_peer_certificate_is_expired(self):
         cluster = self.create(3, {**SECRET, "tls-peers": "yes"})
         for node in cluster.nodes:
@@ -218,6 +233,65 @@ class CertificatesTest(TlsClusterTestCase):
             self.assertRegex(" ".join(verdict(member).split()), f"^No.* certificate of {node.name} has expired")
         self.authority.sign(node.name, days=100)
         wait_until(lambda: verdict(node).startswith("Yes"), TIMEOUT_S, "the node may stop again")
+
+
+class DowngradeTest(TlsClusterTestCase):
+    """Each test relays a new node's first connections to a member, and weakens them on the way."""
+
+    def start(self, mode):
+        cluster = self.create(1, {**SECRET, "tls-peers": mode})
+        self.give_certificate(cluster.nodes[0])
+        cluster.start()
+        self.member, self.newcomer = cluster.nodes[0], cluster.add_node()
+        self.listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        self.listener.settimeout(TIMEOUT_S)
+        self.give_certificate(self.newcomer)
+        self.newcomer.set_option("seed", f"127.0.0.1:{self.listener.getsockname()[1]}")
+        self.newcomer.start()
+
+    def context(self, protocol):
+        """Returns a context with a certificate of the nodes' CA."""
+        context = ssl.SSLContext(protocol)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.load_cert_chain(*self.authority.sign("relay"))
+        return context
+
+    def check_no_proof_is_sent(self, message, from_newcomer=lambda link: link, to_member=lambda link: link):
+        """Passes on the member's challenge until the newcomer has logged `message`."""
+        def relay():
+            with (contextlib.suppress(ConnectionError, ssl.SSLError),
+                  from_newcomer(self.listener.accept()[0]) as caller,
+                  to_member(socket.create_connection(("127.0.0.1", self.member.peer_port), TIMEOUT_S)) as member):
+                caller.sendall(member.recv(4096))
+                self.assertNotIn(FRAME_MAGIC, caller.recv(4096))
+            return message in self.newcomer.log()
+
+        wait_until(relay, TIMEOUT_S, f"the new node logs '{message}'")
+
+    def test_two_nodes_with_tls_do_not_fall_back_to_plain_text(self):
+        self.start("optional")
+        self.check_no_proof_is_sent("the link was downgraded")
+
+    def test_a_certificate_of_the_same_authority_cannot_relay_the_proofs(self):
+        self.start("yes")
+        server, client = self.context(ssl.PROTOCOL_TLS_SERVER), self.context(ssl.PROTOCOL_TLS_CLIENT)
+        self.check_no_proof_is_sent("the link was downgraded", lambda link: server.wrap_socket(link, server_side=True),
+                                    client.wrap_socket)
+
+    def test_tls_1_2_needs_a_session_key_that_covers_the_handshake(self):
+        self.start("optional")
+        server, client = self.context(ssl.PROTOCOL_TLS_SERVER), self.context(ssl.PROTOCOL_TLS_CLIENT)
+        server.maximum_version = ssl.TLSVersion.TLSv1_2
+        server.options |= OP_NO_EMS
+        for context in (server, client):
+            context.set_alpn_protocols(["kindred/2"])
+
+        def after_greeting(link):
+            link.recv(4096)
+            return client.wrap_socket(link)
+
+        self.check_no_proof_is_sent("has no channel binding", lambda link: server.wrap_socket(link, server_side=True),
+                                    after_greeting)
 
 
 class Tap:
@@ -326,6 +400,38 @@ class PeerLinksTest(TlsClusterTestCase):
         self.roll(cluster, {"cluster-secret-alternate": [], "tls-peers": ["yes"]})
         self.assertEqual(connect(cluster.nodes[0]).get("restarts"), "18")
 
+    def check_skipped_step_is_named(self, cluster, node, step):
+        """The node is stopped, and its options keep it from the others."""
+        node.start()
+        node.wait_for_log(step, TIMEOUT_S)
+        wait_until(lambda: step in redis_cli(node.port, "INFO", "kindred"), TIMEOUT_S, "not_ready_reason has the step")
+        wait_until(lambda: step in problems(node).get("node-down", {}).get("remedy", ""), TIMEOUT_S,
+                   "the report has the step")
+        self.assertTrue(connect(cluster.nodes[0]).set("k", "v"))
+
+    def test_a_node_that_requires_tls_too_early_names_the_missing_step(self):
+        cluster = self.create(3, SECRET)
+        cluster.start()
+        node = cluster.nodes[2]
+        node.stop()
+        self.give_certificate(node)
+        node.set_option("tls-peers", "yes")
+        self.check_skipped_step_is_named(cluster, node, "set 'tls-peers optional' here")
+        node.wait_ready()
+        connect(node).config_set("tls-peers", "optional")
+        cluster.settle()
+
+    def test_a_node_that_requires_a_first_secret_too_early_names_the_missing_step(self):
+        cluster = self.create(3)
+        cluster.start()
+        node = cluster.nodes[2]
+        node.stop()
+        node.set_option("cluster-secret", SECRET["cluster-secret"])
+        self.check_skipped_step_is_named(cluster, node, "restart this node with 'cluster-secret-alternate none'")
+        node.stop()
+        node.set_option("cluster-secret-alternate", "none")
+        cluster.start()
+
     def test_a_first_secret_is_set_under_load(self):
         cluster = self.create(3)
         cluster.start()
@@ -355,4 +461,5 @@ class PeerLinksTest(TlsClusterTestCase):
         self.assertFalse(tap.sees_values(map(connect, cluster.nodes)))
         self.change_under_load(cluster, "tls-peers", "yes")
         self.assertEqual(metric(cluster.nodes, "unproven_links"), 0)
+        self.assertRaisesRegex(redis.ResponseError, "cut this node off", connect(first).config_set, "tls-peers", "no")
         self.check_stranger_is_refused(cluster, cluster.add_node(), "did not complete the cluster-secret handshake")

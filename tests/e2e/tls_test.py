@@ -31,13 +31,14 @@ class Authority:
     def _openssl(*arguments):
         subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True)
 
-    def sign(self, name, hosts=None, days=2):
+    def sign(self, name, hosts=None, days=2, usage=None):
         """Returns the paths of a new certificate and its key. `hosts` is its subjectAltName."""
         certificate, key = self.folder / f"{name}.crt", self.folder / f"{name}.key"
         request = self.folder / f"{name}.csr"
         self._openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
                       "-nodes", "-keyout", key, "-out", request, "-subj", f"/CN={name}",
-                      *(("-addext", f"subjectAltName={hosts}") if hosts else ()))
+                      *(("-addext", f"subjectAltName={hosts}") if hosts else ()),
+                      *(("-addext", f"extendedKeyUsage={usage}") if usage else ()))
         self._openssl("x509", "-req", "-in", request, "-CA", self.certificate, "-CAkey", self._key,
                       "-CAcreateserial", "-copy_extensions", "copy", "-out", certificate, "-days", days)
         return certificate, key

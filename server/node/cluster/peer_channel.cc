@@ -48,6 +48,10 @@ void PeerChannel::require_secret(bool is_required) {
   apply_secrets();
 }
 
+std::string PeerChannel::link_mismatch() const {
+  return links_ && !refuses_all_peers() ? links_->mismatch() : "";
+}
+
 void PeerChannel::update_watchdog() {
   if (!is_running_ || cluster_config_ == nullptr ||
       (!watchdog_ && cluster_config_->members.size() < 2)) {

@@ -41,6 +41,8 @@ class PeerChannel final : public worker::PeerSender {
   void update_watchdog();
   /// Returns the links, which exist between open() and close().
   peers::PeerLinks& links() { return *links_; }
+  /// See PeerLinks::mismatch().
+  std::string link_mismatch() const;
   survey::Surveys& surveys() { return surveys_; }
 
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self);

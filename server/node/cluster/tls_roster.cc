@@ -9,8 +9,8 @@
 
 namespace kindred::node {
 
-TlsRoster::TlsRoster(survey::Surveys& surveys, std::function<void()> changed)
-    : surveys_(surveys), changed_(std::move(changed)) {
+TlsRoster::TlsRoster(PeerChannel& channel, std::function<void()> changed)
+    : channel_(channel), surveys_(channel.surveys()), changed_(std::move(changed)) {
   surveys_.serve(survey::Topic::kTls, [this](NodeId from, const survey::Request& request,
                                              const survey::Respond& respond) {
     if (note(from, request.body)) {

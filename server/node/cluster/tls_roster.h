@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/survey/surveys.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/report/tls_status.h"
 
 namespace kindred::node {
@@ -15,7 +16,7 @@ namespace kindred::node {
 class TlsRoster {
  public:
   /// `changed` is called when another member's status has changed.
-  TlsRoster(survey::Surveys& surveys, std::function<void()> changed);
+  TlsRoster(PeerChannel& channel, std::function<void()> changed);
 
   const report::TlsStatus& own() const { return own_; }
   void set_own(report::TlsStatus status);
@@ -26,12 +27,15 @@ class TlsRoster {
   std::optional<report::ClientPorts> ports_of(NodeId member) const;
   /// Returns the known statuses of the live members, including this node.
   report::TlsStatuses live() const;
+  /// Returns what is known about members that cannot connect. See PeerLinks::mismatch().
+  std::string link_mismatch() const { return channel_.link_mismatch(); }
 
  private:
   void exchange_with(NodeId member);
   /// Returns false if the bytes are malformed.
   bool note(NodeId member, std::string_view bytes);
 
+  const PeerChannel& channel_;
   survey::Surveys& surveys_;
   const std::function<void()> changed_;
   report::TlsStatus own_;

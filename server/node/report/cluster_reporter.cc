@@ -108,6 +108,7 @@ report::Observation ClusterReporter::observe(const survey::Answers& answers) con
   }
   seen.live = health_.reports();
   seen.tls = tls_.live();
+  seen.link_mismatch = tls_.link_mismatch();
   for (const membership::MemberView& member : membership_.others()) {
     if (member.answered_us != 0) {
       seen.silent_ms[member.id] = (now.mono_us - member.answered_us) / 1000;
