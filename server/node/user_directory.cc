@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/membership/consensus/paxos.h"
 #include "server/config/secrets.h"
 #include "server/io/text_file.h"
 #include "server/storage/files.h"
@@ -81,8 +82,28 @@ std::shared_ptr<const access::Users> UserDirectory::effective_users(
   return std::make_shared<const access::Users>(std::move(users));
 }
 
+std::shared_ptr<const membership::ClusterConfig> UserDirectory::newest_config() const {
+  const auto installed = ports_.cluster_config();
+  return installed != nullptr && committed_ != nullptr &&
+                 membership::number_of(*committed_) > membership::number_of(*installed)
+             ? committed_
+             : installed;
+}
+
+void UserDirectory::adopt_committed(
+    const std::shared_ptr<const membership::ClusterConfig>& committed, access::Replacement why) {
+  if (committed == committed_) {
+    return;
+  }
+  const auto before = newest_config();
+  committed_ = committed;
+  if (before != nullptr && before->users != newest_config()->users) {
+    refresh(why);
+  }
+}
+
 void UserDirectory::refresh(access::Replacement why) {
-  users_ = effective_users(ports_.cluster_config().get());
+  users_ = effective_users(newest_config().get());
   ports_.publish_users(users_, why == access::Replacement::kEdit && acl_loads_ > 0
                                    ? access::Replacement::kLoad
                                    : why);

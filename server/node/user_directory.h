@@ -55,9 +55,13 @@ class UserDirectory {
 
   /// Recomputes the users and sends them to the workers.
   void refresh(access::Replacement why = access::Replacement::kEdit);
+  /// Applies the users of the newest committed configuration, which may be null. A node installs a
+  /// configuration only once that is on its disk, but a failing disk must not keep old users alive.
+  void adopt_committed(const std::shared_ptr<const membership::ClusterConfig>& committed,
+                       access::Replacement why);
   /// Returns whether a password or a user must be refused, because peers could bypass it.
   bool lacks_secret() const { return !config_->requires_secret() && ports_.has_peers(); }
-  /// Fails while this node cannot tell whether its clients may still change anything.
+  /// Fails until a restarted or joining node has learned the cluster's current users.
   Result<> check_current() const;
   /// Returns whether a new `requirepass` goes into the cluster configuration. Otherwise the node
   /// can only run alone, and keeps the password until it restarts, as Redis does.
@@ -71,6 +75,8 @@ class UserDirectory {
   void execute(const access::UserChange& change, const Done& answer);
 
  private:
+  /// Returns the installed configuration, or `committed_` if that is newer.
+  std::shared_ptr<const membership::ClusterConfig> newest_config() const;
   std::shared_ptr<const access::Users> effective_users(
       const membership::ClusterConfig* cluster_config) const;
   Result<> commit(const access::Users& users, std::span<const std::string> names,
@@ -87,6 +93,7 @@ class UserDirectory {
       local_users_;  // The users from the local directives and ACL file.
   /// The users in effect: `local_users_` with the cluster-wide user definitions applied on top.
   std::shared_ptr<const access::Users> users_;
+  std::shared_ptr<const membership::ClusterConfig> committed_;
   uint32_t acl_loads_ = 0;  // The number of ACL LOAD commands in progress.
 };
 

@@ -216,6 +216,52 @@ class ChangeOfRightsTest(unittest.TestCase):
             self.assertEqual(served, [])
             self.cluster.settle()
 
+    def refuses_login(self, node, user, password):
+        return "WRONGPASS" in redis_cli(node.port, "AUTH", user, password)
+
+    def block_node_file(self, node):
+        """Keeps the node from storing any cluster configuration. Returns the obstacle, an empty directory."""
+        obstacle = node.data / "node.new"
+
+        def is_placed():
+            with contextlib.suppress(FileExistsError):  # The node is writing the file.
+                obstacle.mkdir()
+            return obstacle.is_dir()
+
+        wait_until(is_placed, 60, "the node file cannot be replaced")
+        return obstacle
+
+    def test_a_restarted_node_that_cannot_store_the_users_does_not_keep_the_old_ones(self):
+        # With the memory engine, the node would have to write the file in order to start at all.
+        cluster = self.enterContext(Cluster(3, {**MEMORY, **SECRET, "storage-engine": "rocksdb"}))
+        admin, node = connect(cluster.nodes[0]), cluster.nodes[2]
+        admin.execute_command(*"ACL SETUSER app on >pw ~* +@all".split())
+        wait_until(lambda: "app" in connect(node).acl_users(), 60, "the node has the user")
+        node.stop()
+        admin.execute_command("ACL", "DELUSER", "app")
+        obstacle = self.block_node_file(node)
+        node.start()
+        node.wait_for_log("trying again", 60)
+        wait_until(lambda: self.refuses_login(node, "app", "pw"), 60, "the deleted user is refused")
+        obstacle.rmdir()
+        cluster.start()
+        self.assertTrue(self.refuses_login(node, "app", "pw"))
+
+    def test_a_running_node_that_cannot_store_the_users_does_not_keep_the_old_ones(self):
+        node = self.cluster.nodes[2]
+        self.change("app on >pw ~* +@all")
+        app = connect(node, username="app", password="pw")
+        self.assertIsNone(app.get("k"))
+        self.block_node_file(node)
+        self.admin.execute_command("ACL", "DELUSER", "app")
+        wait_until(lambda: self.refuses_login(node, "app", "pw"), 60, "the deleted user is refused")
+        self.assertRaisesRegex(redis.RedisError, "(?i)connection|invalid username-password", app.get, "k")
+
+    def test_a_refused_config_set_changes_no_password(self):
+        self.assertRaisesRegex(redis.ResponseError, "TLS", self.admin.config_set,
+                               "requirepass", "one", "tls-peers", "optional")
+        self.check_password(None)
+
     def test_access_from_before_the_join_ends_with_it(self):
         self.change("default >password")
         new = self.cluster.add_node({"auto-join": "no"})
