@@ -239,8 +239,11 @@ Result<> read_all_sources(const Flags& flags, const Environment& environment, Co
   const std::string where = flags.file.empty() ? "command line" : flags.file;
   problems.add(resolve_bind(config), where);
   problems.add(resolve_unixsocket(config), where);
-  reader.check_ignored();
-  check_across_directives(*config, where, &problems);
+  // A script that asks for one value may lack the variables and flags with which the node runs.
+  if (flags.wanted_directive.empty()) {
+    reader.check_ignored();
+    check_across_directives(*config, where, &problems);
+  }
   return problems.result();
 }
 

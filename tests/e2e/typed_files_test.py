@@ -130,6 +130,9 @@ class TypedFilesTest(unittest.TestCase):
             configuration.write_bytes(HARMLESS[form](text))
             check(form)
 
+        configuration.write_text(text + "bind 127.0.0.1 0.0.0.0\nseed 127.0.0.1:1\n")
+        check("a cluster secret that only the service's environment has")
+
         server.unlink()
         server.symlink_to("/bin/true")  # Like release 1.0, it does not offer --get-config.
         self.file.write_bytes(HARMLESS["CRLF"](PASSWORD + "\n"))
