@@ -8,6 +8,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/base64.h"
+#include "protocol/resp/number.h"
 #include "protocol/resp/writer.h"
 #include "server/admin/http.h"
 #include "server/session/command_traits.h"
@@ -55,7 +56,7 @@ std::optional<std::string> argument_of(const nlohmann::json& value) {
              : std::nullopt;
 }
 
-/// A MULTI that has been renamed or disabled counts under its original name too.
+/// Returns whether the command is MULTI, under its original name or the one from rename-command.
 bool is_multi(const nlohmann::json& command, const commands::CommandRenames& renames) {
   const std::string name = argument_of(command.front()).value_or("");
   return resp::equals_ignoring_case(name, "multi") ||
@@ -83,6 +84,21 @@ Result<> write_command(const nlohmann::json& command, const commands::CommandRen
                       "' needs a connection of its own; use a Redis client. No command was run.");
   }
   return {};
+}
+
+/// Appends the replies to `out` in RESP. Returns false if they are malformed.
+bool write_expected(const nlohmann::json& replies, std::string* out) {
+  for (const nlohmann::json& reply : replies) {
+    *out += reply.is_array() ? "*" + std::to_string(reply.size()) + "\r\n" : "";
+    for (const nlohmann::json& value : reply) {  // A value that is no array yields itself.
+      const std::optional<std::string> text = argument_of(value);
+      if (text != "OK" && !resp::parse_int64(text.value_or(""))) {
+        return false;
+      }
+      out->append(text == "OK" ? "+" : ":").append(text.value_or("")).append("\r\n");
+    }
+  }
+  return replies.is_array() && !out->empty();
 }
 
 }  // namespace
@@ -152,12 +168,21 @@ Result<Batch> parse_batch(std::string_view body, const commands::CommandRenames&
     }
     batch.clip = clip->get<size_t>();
   }
+  size_t guard_count = 0;
+  if (const auto expect = json.find("expect"); expect != json.end()) {
+    guard_count = expect->size();
+    if (!write_expected(*expect, &batch.expected) || guard_count >= list->size()) {
+      return make_error(R"("expect" must list the replies of the first commands, but not of all.)");
+    }
+  }
   resp::ReplyWriter out(resp::RespVersion::kResp3);
   for (const nlohmann::json& command : *list) {
     KINDRED_TRY(write_command(command, renames, out));
-    if (++batch.count == 1 && list->size() > 1 && is_multi(command, renames)) {
-      batch.multi_bytes = out.view().size();
+    if (++batch.count == 1 && guard_count == 0 && list->size() > 1 && is_multi(command, renames)) {
+      guard_count = 1;
+      batch.expected = "+OK\r\n";
     }
+    batch.guard_bytes = batch.count == guard_count ? out.view().size() : batch.guard_bytes;
   }
   batch.requests = out.view();
   return batch;
@@ -196,23 +221,33 @@ bool SessionPipe::start(int socket) {
 
 void SessionPipe::send_rest() {
   const std::string_view requests = batch_.requests;
-  const size_t end = awaits_multi_ ? batch_.multi_bytes : requests.size();
+  const size_t end = awaits_guard_ ? batch_.guard_bytes : requests.size();
   while (!connection_->draining()) {
     if (sent_ == end) {
-      return awaits_multi_ ? void() : connection_->finish_sending();
+      return awaits_guard_ ? void() : connection_->finish_sending();
     }
     sent_ += connection_->send(requests.substr(sent_, end - sent_));
   }
 }
 
-void SessionPipe::take_multi_reply() {
-  awaits_multi_ = false;
-  if (output_ == "+OK\r\n") {
+// The clipper passes on only whole lines, so an error reply is complete.
+void SessionPipe::check_guard() {
+  if (output_.starts_with(batch_.expected)) {
+    awaits_guard_ = false;
     return send_rest();
   }
+  if (batch_.expected.starts_with(output_)) {
+    return;
+  }
+  const auto at =
+      static_cast<size_t>(std::ranges::mismatch(output_, batch_.expected).in1 - output_.begin());
+  const std::string error =
+      output_[at] == '-' && (at == 0 || output_[at - 1] == '\n')
+          ? output_.substr(at, output_.find('\n', at) - at + 1)
+          : "-CHANGED a reply is not the expected one, so the later commands were not run\r\n";
   std::string errors;
   for (size_t i = 0; i < batch_.count; ++i) {
-    errors += output_;
+    errors += error;
   }
   finish(std::move(errors));
 }
@@ -223,8 +258,8 @@ void SessionPipe::received(size_t bytes) {
     finish(admin::refusal(413,
                           "The replies exceed 4 MB; request less data, or use a "
                           "Redis client. The commands may have taken effect."));
-  } else if (awaits_multi_ && !output_.empty()) {
-    take_multi_reply();  // The reply is one line, and the clipper passes on only whole lines.
+  } else if (awaits_guard_) {
+    check_guard();
   }
 }
 

@@ -48,12 +48,16 @@ struct Batch {
   size_t count = 0;
   size_t clip = SIZE_MAX;  // The limit for ReplyClipper.
   std::string requests;    // The commands in RESP.
-  /// The size of the first request if it is a MULTI that other commands follow, and otherwise 0.
-  size_t multi_bytes = 0;
+  /// The requests after the first `guard_bytes` are sent only if those get the `expected` replies,
+  /// which are in RESP. This is empty if the batch has no such condition.
+  std::string expected;
+  size_t guard_bytes = 0;
 };
 
 /// Parses a request body. Fails if it is malformed or contains a command that needs a lasting
-/// connection.
+/// connection. The optional member "expect" lists the replies that the first commands must get,
+/// each "OK", an integer or an array of integers. It is ["OK"] if the first command is MULTI,
+/// because a session that has refused that would run the following commands one by one.
 Result<Batch> parse_batch(std::string_view body, const commands::CommandRenames& renames,
                           uint32_t databases);
 
@@ -63,8 +67,8 @@ Result<Batch> parse_batch(std::string_view body, const commands::CommandRenames&
 /// The client's end of a socket to a session. It sends commands, closes its sending side, and
 /// collects the replies until the session closes the socket.
 ///
-/// A session that has refused MULTI would run the following commands one by one. They are therefore
-/// sent only after it has succeeded, and otherwise all get its error.
+/// If a reply differs from Batch::expected, the remaining commands are not sent. All commands then
+/// get that reply if it is an error, and otherwise a CHANGED error.
 class SessionPipe final : private io::TcpHandler {
  public:
   static constexpr size_t kOutputBytesMax = size_t{4} << 20;
@@ -86,14 +90,14 @@ class SessionPipe final : private io::TcpHandler {
   void closed(std::string_view) override { finish(std::move(output_)); }
 
   void send_rest();
-  void take_multi_reply();
+  void check_guard();
   void time_out();
   void finish(Output result);
 
   io::Loop& loop_;
   const Batch batch_;
   ReplyClipper clipper_{batch_.clip};
-  bool awaits_multi_ = batch_.multi_bytes != 0;
+  bool awaits_guard_ = !batch_.expected.empty();
   std::function<void(Output)> done_;
   io::Timer deadline_{loop_, [this] { time_out(); }};
   std::unique_ptr<io::Connection> connection_;

@@ -76,6 +76,20 @@ class CommandsTest(ApiTestCase):
         self.set_user("app +exec")
         self.assertEqual(self.api.batch(transaction)[-1], ["OK", 1])
 
+    def test_later_commands_run_only_after_the_expected_replies(self):
+        def send(expect):
+            return self.api.post("commands", {"expect": expect, "commands": [
+                ["WATCH", "h"], ["HPEXPIRETIME", "h", "FIELDS", 1, "f"], ["STRLEN", "h"], ["INCR", "n"]]})
+
+        for expect in (["OK", [-1]], ["OK", -2], ["OK", [-2], 10]):
+            self.assertEqual([reply["$error"][:7] for reply in json.loads(send(expect).text)["replies"]], ["CHANGED"] * 4)
+        for expect in ([], "OK", ["PONG"], [[[1]]], ["OK", [-2], 0, 1]):
+            self.assertEqual(send(expect).status, 400, expect)
+        self.assertEqual(json.loads(send(["OK", ["-2"], 0]).text)["replies"], ["OK", [-2], 0, 1])
+        self.client.hset("h", "f", 1)
+        self.assertIn("WRONGTYPE", json.loads(send(["OK", [-1], 0]).text)["replies"][3]["$error"])
+        self.assertEqual(self.client.get("n"), "1")
+
     def test_nothing_runs_after_a_multi_that_is_renamed(self):
         port = free_port()
         cluster = Cluster(1, {"storage-engine": "memory", "admin-port": port})

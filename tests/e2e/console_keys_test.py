@@ -8,6 +8,17 @@ from harness.wait import wait_until
 
 HOSTILE = "<img src=x onerror=alert(1)></td><script>alert(2)</script>{{7*7}}\"'&key=#%41`x`"
 
+# Runs the command in arguments[0] just before the page's next write.
+BEFORE_NEXT_WRITE = """
+    const original = window.fetch;
+    window.fetch = async (url, request) => {
+      if (request.body.includes('"DPUT"')) {
+        window.fetch = original;
+        await original(url, { ...request, body: JSON.stringify({ commands: [arguments[0]] }) });
+      }
+      return original(url, request);
+    };"""
+
 
 class KeysViewTest(BrowserTest):
     @classmethod
@@ -94,11 +105,10 @@ class KeysViewTest(BrowserTest):
 
     def test_a_permanent_key_stays_permanent_for_a_user_without_transactions(self):
         self.client.set("plan:string", "old")
-        self.client.hset("plan:hash", "f", "old")
         self.client.zadd("plan:zset", {"f": 1})
         self.client.execute_command("KEYSPACE", "SET", "plan:*", "TTL", 600_000)
         self.log_in_as_editor("keys")
-        for key, *field in (["plan:string"], ["plan:hash", "FIELD", "f"], ["plan:zset", "FIELD", "f"]):
+        for key, *field in (["plan:string"], ["plan:zset", "FIELD", "f"]):
             self.open(f"keys?key={key}" + ("&field=f" if field else ""))
             self.browser.wait_for_text(key, ".key-heading")
             self.browser.click("Edit")
@@ -117,13 +127,44 @@ class KeysViewTest(BrowserTest):
 
         self.log_in_as_editor("keys?key=visit&field=token")
         self.browser.click("Keep this version")
-        for missing in ("multi", "hpexpireat", "exec"):
+        for missing in ("watch", "multi", "hpexpireat", "exec"):
             self.browser.click("Resolve")
             self.browser.wait_for_text(f"'{missing}'", ".resolve-form")
             self.assertEqual(stored(), ([b"a", b"b"], -1, [4102444800]))
             self.client.execute_command("ACL", "SETUSER", "editor", f"+{missing}")
         self.resolve()
         self.assertEqual(stored(), ([b"a"], -1, [4102444800]))
+
+    def save_just_after(self, change, route, outcome):
+        self.open("keys")
+        self.open(f"keys?key={change[1]}{route}")
+        self.browser.wait_for_text(change[1], ".key-heading")
+        self.browser.click("Edit")
+        self.browser.fill("New value", change[0])
+        self.browser.driver.execute_script(BEFORE_NEXT_WRITE, change)
+        self.browser.click("Save")
+        self.browser.wait_for_text(outcome)
+
+    def test_a_write_does_not_undo_a_change_of_the_ttl(self):
+        early, late, field = 4102444800, 4102444900, ["FIELDS", 1, "f"]
+        self.client.set("race:new", "old")
+        self.save_just_after(["EXPIREAT", "race:new", late], "", "The value was saved.")
+        self.assertEqual((self.client.get("race:new"), self.client.expiretime("race:new")), (b"EXPIREAT", late))
+
+        self.client.set("race:old", "old", exat=early)
+        for change, expected in ((["EXPIREAT", "race:old", late], late), (["PERSIST", "race:old"], -1)):
+            self.save_just_after(change, "", "Another client changed this key just now.")
+            self.assertEqual((self.versions("race:old"), self.client.expiretime("race:old")), ([b"old"], expected))
+
+        self.client.hset("race:hash", "f", "old")
+        self.client.execute_command("KEYSPACE", "SET", "race:hash", "TTL", 600_000)
+        for change, expected in ((["HEXPIREAT", "race:hash", late, *field], late), (["HPERSIST", "race:hash", *field], -1)):
+            self.save_just_after(change, "&field=f", "Another client changed this key just now.")
+            self.browser.click("Save")
+            self.browser.wait_for_text("The value was saved.")
+            self.assertEqual(self.versions("race:hash", "FIELD", "f"), [change[0].encode()])
+            self.assertEqual(self.client.execute_command("HEXPIRETIME", "race:hash", *field), [expected])
+        self.assertEqual(self.client.ttl("race:hash"), -1)
 
     def test_keeping_a_permanent_version_does_not_remove_the_ttl_of_an_unseen_one(self):
         def expiring():

@@ -126,22 +126,26 @@ export async function logout() {
 /**
  * Runs commands, each an array of arguments, in order on one connection, and returns their replies.
  * The reply to a command that failed is a CommandError. Throws a RequestError if the request fails.
- * With `clip`, a string of more bytes than that is returned as `{head, length}`.
+ * With `clip`, a string of more bytes than that is returned as `{head, length}`. With `expect`, the
+ * later commands run only if the first ones get these replies.
  */
-export async function batch(commands, { db = 0, clip, timeoutMs } = {}) {
+export async function batch(commands, { db = 0, clip, expect, timeoutMs } = {}) {
   if (commands.length === 0) return [];
-  const body = { db, clip, commands: commands.map((args) => args.map(encodeArgument)) };
+  const body = { db, clip, expect, commands: commands.map((args) => args.map(encodeArgument)) };
   return decodeReply((await post('commands', body, timeoutMs)).replies);
 }
 
 /**
- * Runs writes in one transaction, of which none runs if the node refuses one, or refuses MULTI.
- * Throws the first CommandError, or a RequestError.
+ * Runs `writes` in one transaction, provided that the command `query` still gets `reply`, which is an
+ * integer or an array of integers. The query's first argument is the key to watch. Returns false if
+ * that key has changed, and throws a CommandError or a RequestError.
  */
-export async function transaction(commands, options) {
-  const replies = await batch(commands.length > 1 ? [['MULTI'], ...commands, ['EXEC']] : commands, options);
-  const error = replies.flat().find((reply) => reply instanceof CommandError);
-  if (error) throw error;
+export async function transactionIf(query, reply, writes, { db }) {
+  const expect = ['OK', Array.isArray(reply) ? reply.map(String) : String(reply), 'OK'];
+  const replies = await batch([['WATCH', query[1]], query, ['MULTI'], ...writes, ['EXEC']], { db, expect });
+  const error = replies.flat().find((each) => each instanceof CommandError);
+  if (error && error.code !== 'CHANGED') throw error;
+  return !error && replies.at(-1) !== null;
 }
 
 /** Runs one command and returns its reply. Throws a CommandError or a RequestError. */

@@ -1,5 +1,5 @@
 // Reads and replaces the versions of a `target`, which is `{db, key, field}` with an optional field.
-import { batch, command, CommandError, fromBytes, toBytes, transaction } from '../api.js';
+import { batch, command, CommandError, fromBytes, toBytes, transactionIf } from '../api.js';
 import { CONTINUATION_BYTES } from './bytes.js';
 
 export const PAGE_BYTES = 16 * 1024;
@@ -8,6 +8,7 @@ export const WRITABLE_BYTES = 256 * 1024;
 const REPLY_BYTES = 3 * 1024 * 1024;
 const FIELD_MISSING = -2;
 const OUTDATED = 'This version was replaced or has expired since you opened it. Nothing was written. Cancel and refresh to see the current value.';
+const CHANGED = 'Another client changed this key just now. Nothing was written. Try again.';
 
 const fieldOption = ({ field }) => (field == null ? [] : ['FIELD', field]);
 
@@ -70,23 +71,20 @@ export async function wholeValue(target, seen, version) {
   return fromBytes(bytes);
 }
 
-/** DPUT keeps the TTL of a field's key but clears that of the field, which must be set again. */
-async function fieldWrites({ db, key, field }, seen, current, version, value) {
-  const write = ['DPUT', key, seen.context, value, 'FIELD', field];
-  if (!version.expires_ms || current.type !== 'hash') return [write];
-  const [expiresMs] = await command(['HPEXPIRETIME', key, 'FIELDS', 1, field], { db });
+/** DPUT clears the TTL of a hash field, so that is set again. */
+function fieldWrites({ key, field }, seen, [expiresMs], value) {
   if (expiresMs === FIELD_MISSING) throw new Error(OUTDATED);
+  const write = ['DPUT', key, seen.context, value, 'FIELD', field];
   return expiresMs > 0 ? [write, ['HPEXPIREAT', key, expiresMs, 'FIELDS', 1, field]] : [write];
 }
 
-/** DPUT applies the keyspace's default TTL, and with KEEPTTL that of any version which has one. */
-function stringWrites({ key }, seen, current, version, value) {
+/** Returns the writes for a string of which some version has a TTL. */
+function expiringWrites({ key }, seen, current, version, value) {
   const write = ['DPUT', key, seen.context, value];
   if (version.expires_ms) return [[...write, 'PXAT', version.expires_ms]];
   if (!current.default_ttl_ms) return [write];
-  if (!current.versions.some((each) => each.expires_ms)) return [[...write, 'KEEPTTL']];
-  // PERSIST applies to all versions, so there must be none that the write leaves in place. It would
-  // also run after a DPUT that failed, so that gets the new context, which cannot have become invalid.
+  // DPUT applies the keyspace's default TTL, which PERSIST then removes from all versions. It must
+  // not affect a version that the user has not seen, or follow a DPUT whose context is too old.
   if (!current.versions.every(({ dot }) => seen.versions.some((each) => each.dot === dot))) {
     throw new Error('Another client has written since you opened this key. Nothing was written. Cancel and refresh to see its version.');
   }
@@ -95,11 +93,22 @@ function stringWrites({ key }, seen, current, version, value) {
 
 /**
  * Replaces the versions in the reply `seen` with `value`, which gets the expiry time of `version`.
- * Any later version survives, with its own expiry time.
+ * Any later version survives. A write that sets or clears a TTL runs only if the expiry time is
+ * still the one that was read, so that it cannot undo another client's change.
  */
 export async function replaceVersions(target, seen, version, value) {
+  const { db, key, field } = target;
+  const query = field == null ? ['PEXPIRETIME', key] : ['HPEXPIRETIME', key, 'FIELDS', 1, field];
+  const [expiry] = await batch([query], { db });
   // Without this check, a page that was left open would bring back a deleted key.
   const current = await inspect(target, 0, 0);
-  const writesOf = target.field == null ? stringWrites : fieldWrites;
-  await transaction(await writesOf(target, seen, current, findVersion(current, version), value), { db: target.db });
+  const chosen = findVersion(current, version);
+  // These writes leave any TTL as it is. The members of sets have none of their own.
+  if (field == null ? !current.versions.some((each) => each.expires_ms) : current.type !== 'hash') {
+    await command(['DPUT', key, seen.context, value, ...(field == null ? ['KEEPTTL'] : fieldOption(target))], { db });
+    return;
+  }
+  if (expiry instanceof CommandError) throw expiry;
+  const writes = field == null ? expiringWrites(target, seen, current, chosen, value) : fieldWrites(target, seen, expiry, value);
+  if (!await transactionIf(query, expiry, writes, { db })) throw new Error(CHANGED);
 }
