@@ -1,6 +1,6 @@
 # The Helm chart with its default values, for use without Helm. It needs a Secret named kindred and your
 # own image; see docs/containers.md. tests/deploy/manifest.py generates this file.
-# Checksum: 8a36503de36879208e9a56972a3f68d7adf413fe0e56b52b1f9e71c4e6d20912
+# Checksum: 55640e900dda45553b09334bf2397644da2a4df0e6573fff3a8ce345988e7e00
 ---
 # Source: kindred/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import signal
+import ssl
 import unittest
 
 import yaml
@@ -14,7 +15,7 @@ from deploy import manifest
 from deploy.containers import GATEWAY, SCRATCH, Container, Network, isolated, run, volume
 from deploy.load import Load, connect
 from deploy.manifest import CHART, ROOT
-from deploy.pods import ZONE_LABEL, StatefulSet
+from deploy.pods import PASSWORD, ZONE_LABEL, StatefulSet
 from deploy.tools import needs, output
 from harness.packages import succeeds
 from harness.process import Process
@@ -35,8 +36,27 @@ def members(pod):
     return {row["node"]: row for row in rows}
 
 
-def fetch(pod, port, path, login):
+def self_signed():
+    """Returns the files of a TLS Secret."""
+    pem = output(*"openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=kindred".split())
+    return dict.fromkeys(("tls.crt", "tls.key", "ca.crt"), pem)
+
+
+def monitored_port(text):
+    """Returns the manifest's ServiceMonitor and the port that it scrapes."""
+    objects = list(yaml.safe_load_all(text))
+    monitor, = (item for item in objects if item["kind"] == "ServiceMonitor")
+    endpoint, = monitor["spec"]["endpoints"]
+    port, = (port["port"] for item in objects if item["kind"] == "Service"
+             if monitor["spec"]["selector"]["matchLabels"].items() <= item["metadata"]["labels"].items()
+             for port in item["spec"]["ports"] if port["name"] == endpoint["port"])
+    return monitor, port
+
+
+def fetch(pod, port, path, login, secure=lambda link: link):
     with contextlib.closing(http.client.HTTPConnection(pod.address, port, 30)) as connection:
+        connection.connect()
+        connection.sock = secure(connection.sock)
         connection.request("GET", path, headers={"Authorization": b"Basic " + base64.b64encode(login.encode())})
         return connection.getresponse().read().decode()
 
@@ -117,23 +137,46 @@ class PodsTest(unittest.TestCase):
 
     @isolated
     def test_the_probes_and_the_hook_work_with_tls(self):
-        pem = output(*"openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=kindred".split())
-        cluster = StatefulSet(manifest.render("tls.existingSecret=tls", "tls.authClients=true"),
-                              tls=dict.fromkeys(("tls.crt", "tls.key", "ca.crt"), pem))
+        cluster = StatefulSet(manifest.render("tls.existingSecret=tls", "tls.authClients=true"), tls=self_signed())
         replies = [pod.execute("kindred-cli", "INCR", "visits").stdout for pod in cluster.pods.values()]
         self.assertEqual(replies, ["1\n", "2\n", "3\n"])
         cluster.pods[0].pre_stop()
 
     @isolated
+    def test_turning_on_tls_pod_by_pod(self):
+        cluster = StatefulSet(manifest.render("shutdown.delaySeconds=0"), tls=self_signed())
+        counts = []
+        for peers in ("optional", "required"):
+            cluster.apply(manifest.render("shutdown.delaySeconds=0", "tls.existingSecret=tls", f"tls.peers={peers}"))
+            for ordinal, old in sorted(cluster.pods.items(), reverse=True):
+                old.pre_stop()
+                old.terminate()
+                cluster.remove(ordinal)
+                cluster.create(ordinal).wait_ready()
+                counts += [pod.execute("kindred-cli", "INCR", "visits").stdout for pod in cluster.pods.values()]
+        self.assertEqual(counts, [f"{count}\n" for count in range(1, 19)])
+        self.assertEqual(cluster.pods[0].execute("kindred-cli", "CONFIG", "GET", "tls-peers").stdout, "tls-peers\nyes\n")
+
+    @isolated
+    def test_the_service_monitor_uses_tls_if_clients_do(self):
+        text = manifest.render(MONITOR, "replicaCount=1", "tls.existingSecret=tls", "serviceMonitor.serverName=kindred")
+        monitor, port = monitored_port(text)
+        endpoint, = monitor["spec"]["endpoints"]
+        self.assertEqual(endpoint["scheme"], "https")
+        policy, = (item for item in yaml.safe_load_all(text) if item["kind"] == "NetworkPolicy")
+        self.assertIn({"port": port}, policy["spec"]["ingress"][1]["ports"])
+        cluster = StatefulSet(text, tls=self_signed())
+        source, name = endpoint["tlsConfig"]["ca"]["secret"], endpoint["tlsConfig"]["serverName"]
+        context = ssl.create_default_context(cadata=cluster.secrets[source["name"]][source["key"]])
+        self.assertIn("kindred_ready 1", fetch(cluster.pods[0], port, endpoint["path"], f"default:{PASSWORD}",
+                                               lambda link: context.wrap_socket(link, server_hostname=name)))
+
+    @isolated
     def test_the_service_monitor_leads_to_the_metrics_of_every_pod(self):
         text = manifest.render(MONITOR)
-        objects = list(yaml.safe_load_all(text))
-        monitor, = (item for item in objects if item["kind"] == "ServiceMonitor")
+        monitor, port = monitored_port(text)
         self.assertEqual(monitor["metadata"]["labels"]["release"], "prometheus")
         endpoint, = monitor["spec"]["endpoints"]
-        port, = (port["port"] for item in objects if item["kind"] == "Service"
-                 if monitor["spec"]["selector"]["matchLabels"].items() <= item["metadata"]["labels"].items()
-                 for port in item["spec"]["ports"] if port["name"] == endpoint["port"])
         cluster = StatefulSet(text, metrics={"username": "metrics", "password": "a-long-password"})
         sources = (endpoint["basicAuth"][field] for field in ("username", "password"))
         login = ":".join(cluster.secrets[source["name"]][source["key"]] for source in sources)
@@ -231,6 +274,33 @@ class KubernetesTest(unittest.TestCase):
             pod.send_signal(signal.SIGKILL)
         load.visit_all_counters()
         load.verify(survivors[0])
+
+    @isolated
+    def test_tls_between_nodes_is_optional_while_a_pod_lacks_it(self):
+        start_api_server()
+        output("kubectl", "create", "serviceaccount", "default")
+
+        def render(*settings):
+            text = output("helm", "template", "kindred", CHART, "--dry-run=server", *settings)
+            return {item["kind"]: item for item in yaml.safe_load_all(text)}
+
+        def add_pod(name, objects):
+            spec = objects["StatefulSet"]["spec"]
+            claims = [{"name": claim["metadata"]["name"], "emptyDir": {}} for claim in spec["volumeClaimTemplates"]]
+            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
+                   "spec": {**spec["template"]["spec"], "volumes": spec["template"]["spec"]["volumes"] + claims}}
+            output("kubectl", "create", "--filename=-", input=json.dumps(pod))
+
+        def check(mode, *settings):
+            objects = render("--set=tls.existingSecret=tls", *settings)
+            self.assertIn(f"tls-peers {mode}\n", objects["ConfigMap"]["data"]["kindred.conf"])
+            return objects
+
+        add_pod("kindred-2", check("yes"))
+        check("yes")
+        add_pod("kindred-1", render())
+        check("optional")
+        check("yes", "--set=tls.peers=required")
 
     @isolated
     def test_the_job_of_the_template_creates_the_secret_once(self):

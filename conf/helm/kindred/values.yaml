@@ -27,6 +27,10 @@ tls:
   existingSecret: ""
   # Whether clients must present a certificate.
   authClients: false
+  # Whether the nodes accept only TLS from each other (required), or also nodes without it (optional). With auto, it is
+  # optional while Helm finds pods without TLS, and otherwise required. `helm template` finds no pods, so set optional
+  # yourself while it turns TLS on. See docs/containers.md.
+  peers: auto
 
 # Additional lines for kindred.conf. A change restarts the nodes one at a time.
 config: ""
@@ -70,8 +74,11 @@ networkPolicy:
 serviceMonitor:
   # This option needs the Prometheus Operator.
   enabled: false
-  # A Secret with the keys `username` and `password`, for a user who may run INFO.
+  # A Secret with the keys `username` and `password`, for a user who may run INFO. With tls.authClients, it also needs
+  # a client certificate in tls.crt and tls.key.
   existingSecret: ""
+  # With TLS, the name that Prometheus expects in the nodes' certificate. The default is the full name of the Service.
+  serverName: ""
   intervalSeconds: 15
   # The labels by which your Prometheus selects ServiceMonitors.
   labels: {}

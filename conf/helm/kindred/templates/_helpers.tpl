@@ -37,6 +37,24 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* The value of tls-peers. A node that requires TLS could not reach the pods that have yet to restart with it. */}}
+{{- define "kindred.tlsPeers" -}}
+{{- $mode := .Values.tls.peers | default "auto" -}}
+{{- range until (eq $mode "auto" | ternary (int .Values.replicaCount) 0) -}}
+  {{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "kindred.name" $) .) -}}
+    {{- $volumes := list -}}
+    {{- range .spec.volumes }}{{ $volumes = append $volumes .name }}{{ end -}}
+    {{- if not (has "tls" $volumes) }}{{ $mode = "optional" }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- eq $mode "optional" | ternary "optional" "yes" -}}
+{{- end }}
+
+{{/* Is not empty if Prometheus scrapes over HTTPS, so that its password is encrypted like those of other clients. */}}
+{{- define "kindred.hasTlsMetrics" -}}
+{{- if and .Values.tls.existingSecret (.Values.serviceMonitor).enabled }}true{{ end -}}
+{{- end }}
+
 {{/* The directives whose change must restart the nodes. */}}
 {{- define "kindred.config" -}}
 dir /var/lib/kindred/data
@@ -46,11 +64,14 @@ log-format json
 {{- if .Values.tls.existingSecret }}
 port 0
 tls-port 6379
-tls-peers yes
+tls-peers {{ include "kindred.tlsPeers" . }}
 tls-cert-file /run/kindred/tls/tls.crt
 tls-key-file /run/kindred/tls/tls.key
 tls-ca-cert-file /run/kindred/tls/ca.crt
 tls-auth-clients {{ .Values.tls.authClients | ternary "yes" "no" }}
+{{- if include "kindred.hasTlsMetrics" . }}
+admin-tls-port 9743
+{{- end }}
 {{- else }}
 port 6379
 {{- end }}

@@ -18,6 +18,9 @@ spec:
     - ports:
         - port: 6379
         - port: 9701
+        {{- if include "kindred.hasTlsMetrics" . }}
+        - port: 9743
+        {{- end }}
       {{- with .Values.networkPolicy.allowFrom }}
       from:
         {{- toYaml . | nindent 8 }}

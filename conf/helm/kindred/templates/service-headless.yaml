@@ -17,3 +17,7 @@ spec:
       port: 16379
     - name: admin
       port: 9701
+    {{- if include "kindred.hasTlsMetrics" . }}
+    - name: admin-tls
+      port: 9743
+    {{- end }}

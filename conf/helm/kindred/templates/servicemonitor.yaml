@@ -12,7 +12,27 @@ spec:
       {{- include "kindred.selector" . | nindent 6 }}
   endpoints:
     # Only the headless Service has this port, so each pod is scraped once, even if it is not ready.
+    {{- if include "kindred.hasTlsMetrics" . }}
+    - port: admin-tls
+      scheme: https
+      tlsConfig:
+        serverName: {{ .Values.serviceMonitor.serverName | default (printf "%s.%s.svc.%s" (include "kindred.name" .) .Release.Namespace .Values.clusterDomain) | quote }}
+        ca:
+          secret:
+            name: {{ quote .Values.tls.existingSecret }}
+            key: ca.crt
+        {{- if .Values.tls.authClients }}
+        cert:
+          secret:
+            name: {{ quote $secret }}
+            key: tls.crt
+        keySecret:
+          name: {{ quote $secret }}
+          key: tls.key
+        {{- end }}
+    {{- else }}
     - port: admin
+    {{- end }}
       path: /metrics
       interval: {{ int .Values.serviceMonitor.intervalSeconds }}s
       basicAuth:
