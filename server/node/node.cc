@@ -462,6 +462,9 @@ void Node::distance_changed(NodeId member, uint64_t distance_us) {
 }
 
 void Node::membership_stepped() {
+  users_.adopt_committed(
+      membership_.state().record().cluster_config,
+      state_.knows_users ? access::Replacement::kEdit : access::Replacement::kJoin);
   if (scans_missing_ == 0) {
     membership_.set_bootstrapped(workers_.all_replicas_bootstrapped());
     if (!is_confirming_users_ && has_current_config()) {

@@ -65,13 +65,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   /// Runs on the thread of `worker`, once it has its first cluster configuration.
   void run_startup_scan(worker::Worker& worker);
   void finish_startup_scan(const storage::Inventory& inventory);
-  /// Runs after each step of Membership, and whenever the members' health may have changed.
-  void state_changed() {
-    users_.adopt_committed(
-        membership_.state().record().cluster_config,
-        state_.knows_users ? access::Replacement::kEdit : access::Replacement::kJoin);
-    views_.refresh();
-  }
   bool has_current_config() const;
   void confirm_users();
   void announce_when_ready();
@@ -138,7 +131,7 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};
   HealthHost health_{context_, channel_, membership_.state(), tls_roster_,
-                     [this] { state_changed(); }};
+                     [this] { views_.refresh(); }};
   DiskSpace disk_{context_, storage_, health_};
   ViewPublisher views_{context_, channel_, membership_.state(), health_.state(), tls_roster_};
   NotificationService notifications_{

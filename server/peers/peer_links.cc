@@ -16,8 +16,7 @@ namespace {
 constexpr std::string_view kPeerLacksSecret =
     "this node requires a cluster-secret, but a peer has none. Give the peer the secret or, if the "
     "cluster is getting its first one, restart this node with 'cluster-secret-alternate none' "
-    "until "
-    "all nodes have it";
+    "until all nodes have it";
 constexpr std::string_view kSecretsDiffer =
     "a peer has a different cluster-secret. To change it node by node, keep the old one as "
     "cluster-secret-alternate until all nodes have the new one";
