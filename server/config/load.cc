@@ -247,30 +247,12 @@ Result<> read_all_sources(const Flags& flags, const Environment& environment, Co
   return problems.result();
 }
 
-struct RedisDataFile {
-  const char* directive;
-  const char* default_name;
-  bool is_snapshot;
-};
-
-constexpr RedisDataFile kRedisDataFiles[] = {{"dbfilename", "dump.rdb", true},
-                                             {"appenddirname", "appendonlydir", false},
-                                             {"appendfilename", "appendonly.aof", false}};
-
-std::string redis_data_warning(const Config& config, const RedisDataFile& file) {
-  const auto given = config.ignored.find(file.directive);
-  const std::string name = given != config.ignored.end() ? given->second : file.default_name;
-  const std::string path = std::filesystem::path(config.dir) / name;
-  if (std::error_code unreadable; name.empty() || !std::filesystem::exists(path, unreadable)) {
-    return "";
-  }
-  const std::string command =
-      "kindred-ctl -p " +
-      (config.client_port() != 0 ? std::to_string(config.client_port()) : "PORT") + " import ";
-  return "Redis's data in '" + path + "' is not loaded or updated. " +
-         (file.is_snapshot ? "SAVE and BGSAVE rename it. " : "It may be newer than a snapshot. ") +
-         "Import it once with '" + command + path +
-         "'. Move it away afterwards to end this warning";
+std::string redis_data_warning(const Config& config, const std::string& path) {
+  return "Redis's data in '" + path +
+         "' is not loaded or updated, and is renamed when the node starts. Import it once with "
+         "'kindred-ctl -p " +
+         (config.client_port() != 0 ? std::to_string(config.client_port()) : "PORT") + " import " +
+         path + "'";
 }
 
 std::string relative_path_warning(const Config& config, const std::string& directive,
@@ -435,10 +417,35 @@ std::string ignored_directives_note(const Config& config) {
   return note;
 }
 
+std::vector<std::string> redis_data_paths(const Config& config) {
+  constexpr std::pair<const char*, const char*> kDefaultNames[] = {
+      {"dbfilename", "dump.rdb"},
+      {"appenddirname", "appendonlydir"},
+      {"appendfilename", "appendonly.aof"}};
+  std::vector<std::string> paths;
+  if (config.storage_engine == "redis") {
+    return paths;  // The files may belong to the engine's server.
+  }
+  for (const auto& [directive, default_name] : kDefaultNames) {
+    const auto given = config.ignored.find(directive);
+    const std::string name = given != config.ignored.end() ? given->second : default_name;
+    const std::string path = std::filesystem::path(config.dir) / name;
+    if (std::error_code unreadable; !name.empty() && std::filesystem::exists(path, unreadable)) {
+      paths.push_back(path);
+    }
+  }
+  return paths;
+}
+
 std::vector<std::string> startup_warnings(const Config& config) {
   std::vector<std::string> warnings;
-  for (const RedisDataFile& file : kRedisDataFiles) {
-    warnings.push_back(redis_data_warning(config, file));
+  const std::vector<std::string> redis_data = redis_data_paths(config);
+  for (const std::string& path : redis_data) {
+    warnings.push_back(redis_data_warning(config, path));
+  }
+  if (redis_data.size() > 1) {
+    warnings.emplace_back(
+        "Import only one of these. If Redis ran with 'appendonly yes', its snapshot may be older");
   }
   if (const Result<> opens = check_peer_port(config); !opens) {
     warnings.push_back("The peer port stays closed, so this node runs alone: " + opens.error());

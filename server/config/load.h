@@ -109,6 +109,9 @@ Result<> apply_config_text(const std::string& file, std::string_view text, Confi
 /// Returns the log line that lists the ignored Redis directives, or an empty string for none.
 std::string ignored_directives_note(const Config& config);
 
+/// Returns the paths of the snapshot and the append-only files that Redis has left in `dir`.
+std::vector<std::string> redis_data_paths(const Config& config);
+
 /// Returns warnings about a valid configuration that may not do what the operator expects. Looks
 /// for Redis's data files in `dir`, and changes nothing.
 std::vector<std::string> startup_warnings(const Config& config);

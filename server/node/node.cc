@@ -13,6 +13,7 @@
 #include "server/config/resources.h"
 #include "server/config/secrets.h"
 #include "server/log/crash_report.h"
+#include "server/node/disk/redis_files.h"
 #include "server/node/process.h"
 #include "server/storage/saved_replicas.h"
 
@@ -96,7 +97,8 @@ Result<> Node::open() {
   channel_.require_secret(users_.current()->is_restricted());
   channel_.open(*dispatcher_);
   KINDRED_TRY(listeners_.listen());
-  return admin_.emplace(context_, listeners_, users_, *status_).open();
+  KINDRED_TRY(admin_.emplace(context_, listeners_, users_, *status_).open());
+  return set_redis_files_aside(*config_, log_);  // A start that fails leaves them alone.
 }
 
 int Node::run() {
@@ -159,7 +161,7 @@ void Node::make_components() {
     return catalog_->file_contents(catalog::CatalogKind::kLibraries);
   };
   sources.scripts_file = [this] { return catalog_->file_contents(catalog::CatalogKind::kScripts); };
-  checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
+  checkpoints_.emplace(context_, storage_, std::move(sources));
   backups_.emplace(context_, storage_, *checkpoints_, channel_);
   local_reporter_.emplace(
       context_, LocalReporter::Sources{version_, started_us_, membership_.state(), health_,

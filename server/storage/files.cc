@@ -94,9 +94,12 @@ Result<> read_blocks(const Path& path, const std::function<Result<>(std::string_
   const plugins::File file(path, O_RDONLY);
   KINDRED_TRY(file_result("read", path, file.error()));
   std::string block(kBlockBytes, '\0');
-  while (const ssize_t count = ::read(file.get(), block.data(), block.size())) {
-    KINDRED_TRY(count > 0 ? consume({block.data(), static_cast<size_t>(count)})
-                          : file_result("read", path, errno == EINTR ? 0 : errno));
+  uint64_t at = 0;
+  for (size_t count = block.size(); count == block.size(); at += count) {
+    if (const auto read = plugins::read_stored_at(file, path, block, at, &count); !read.ok()) {
+      return make_error(read.code == plugins::StatusCode::kCorruption ? read.text() : read.message);
+    }
+    KINDRED_TRY(consume({block.data(), count}));
   }
   return {};
 }

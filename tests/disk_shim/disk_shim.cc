@@ -4,7 +4,7 @@
 // KINDRED_SHIM_CONTROL names a file that selects the current fault: "full" (ENOSPC), "read-only"
 // (EROFS) or "failing" (EIO) for all writes, or one of these. Otherwise the disk works.
 // drops NAME: the next write-back of a file of this name fails, and is reported only once.
-// unreadable BEGIN END INODE PATH: pread fails for these bytes of one file.
+// unreadable BEGIN END INODE PATH: pread fails for these bytes of one file, through any hard link.
 // unreachable: pread fails for all files.
 // KINDRED_SHIM_JOURNAL names a file that receives one line for each event:
 // wrote BEGIN END PATH | syncing PATH | synced SIZE PATH | renamed FROM TO | made PATH
@@ -103,11 +103,13 @@ bool is_unreadable(int file, off_t offset, size_t size) {
   long long end = 0;
   unsigned long long inode = 0;
   int path_at = 0;
-  const bool is_bad = fault.is("unreachable") ||
-                      (std::sscanf(fault.text, "unreadable %lld %lld %llu %n", &begin, &end, &inode,
-                                   &path_at) == 3 &&
-                       inode == found.st_ino && std::strcmp(path, fault.text + path_at) == 0 &&
-                       offset < end && offset + static_cast<long long>(size) > begin);
+  struct stat named {};
+  const bool is_bad =
+      fault.is("unreachable") ||
+      (std::sscanf(fault.text, "unreadable %lld %lld %llu %n", &begin, &end, &inode, &path_at) ==
+           3 &&
+       inode == found.st_ino && ::stat(fault.text + path_at, &named) == 0 &&
+       inode == named.st_ino && offset < end && offset + static_cast<long long>(size) > begin);
   errno = is_bad ? EIO : errno;
   return is_bad;
 }

@@ -106,8 +106,10 @@ class AppendOnlyTest(transferring.TransferTest):
         for name, contents in (("base", "SET n 1"), ("old", "SET old 1"), ("one", "APPEND n 2"), ("two", "APPEND n 3")):
             self.file_with(commands(contents), name)
         self.file_with(commands("SET n 1")[:-1], "cut")
+        self.file_with(b"", "empty.rdb")
         for lines, why in (("file base seq 1 type b\nfile lost seq 1 type i\n", "can't read"),
                            ("file cut seq 1 type b\nfile one seq 1 type i\n", "cut short"),
+                           ("file empty.rdb seq 1 type b\nfile one seq 1 type i\n", "it is empty"),
                            ("file two seq 2 type i\nfile one seq 1 type i\n", "line 2"),
                            ("file base seq 1 type b\nfile one seq 1 ty", "line 2"),
                            ("file ../base seq 1 type b\n", "line 1"), ("", "lists no files")):

@@ -189,6 +189,28 @@ class DiskErrorTest(LostDataTest):
             done = self.ctl(command)
             self.assertEqual(done.returncode, 0, done.stdout)
 
+    def check_a_backup_starts_the_repair(self, pattern, large_values=0):
+        node, disk, wanted = self.start_with_tables(3)
+        wanted |= self.write(node, large_values, "large", 1_100_000) if large_values else {}
+        self.wait_equal(node, wanted, 30)
+        file = largest(node, pattern)
+        disk.make_unreadable(file, file.stat().st_size // 2, 300)
+        self.assertNotEqual(self.ctl("backup").returncode, 0)
+        wait_until(lambda: "Damaged files" in node.log(), 60, "the node salvages its files")
+        self.wait_until_repaired(node, wanted)
+        self.cluster.settle()
+        done = self.ctl("backup")
+        self.assertEqual((done.returncode, "skipped" in done.stdout), (0, False), done.stdout)
+
+    def test_a_backup_starts_the_repair_of_a_table(self):
+        self.check_a_backup_starts_the_repair("data-rocksdb/*.sst")
+
+    def test_a_backup_starts_the_repair_of_a_manifest(self):
+        self.check_a_backup_starts_the_repair("data-rocksdb/MANIFEST-*")
+
+    def test_a_backup_starts_the_repair_of_a_large_value(self):
+        self.check_a_backup_starts_the_repair("data-rocksdb/large-values/*", large_values=1)
+
     def test_unreadable_bytes_of_a_write_log_are_repaired(self):
         node, disk = self.start_with_shim(3)
         wanted = self.write(node, 1000)

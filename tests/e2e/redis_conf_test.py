@@ -84,8 +84,6 @@ class FilesTest(ServerTestCase):
         done = self.start_daemon("--daemonize yes", "--save", "", "--appendonly", "yes", "--dbfilename", "old.rdb")
         self.assertIn(f"import {self.folder}/old.rdb", done.stderr)
         self.assertIn("appendonlydir", done.stderr)
-        self.assertEqual((self.folder / "old.rdb").read_text(), "REDIS")
-        self.assertEqual(redis_cli(self.port, "SAVE"), "OK")
         self.assertEqual({path.name: path.read_text() for path in self.folder.glob("*.rdb*")}, {"old-old.rdb.1": "REDIS"})
 
 

@@ -292,7 +292,7 @@ class FilesTest(unittest.TestCase):
             connect(node).execute_command(*command.split())
         node.stop()
         self.assertEqual(exposed(), [])
-        foreign = node.data / "dump.rdb"
+        foreign = node.data / "notes.txt"
         foreign.touch()
         for path in (node.data, *node.data.rglob("*")):
             path.chmod(0o755)

@@ -97,7 +97,8 @@ void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
   };
   checkpoints_.run(task, [this, job = job_, done](const Result<>& prepared) {
     if (!prepared) {
-      return done(snapshot::StepResult::failure(prepared.error()));
+      done(snapshot::StepResult::failure(prepared.error()));
+      return checkpoints_.repair_if_damaged(prepared);
     }
     poll_shards(&shard::Shard::accepts_writes, [this, job, done](const snapshot::StepResult& all) {
       job->is_behind = all.status != snapshot::StepResult::Status::kDone;
@@ -150,10 +151,11 @@ void BackupSteps::store(const Done& done) {
   if (!job_->checkpointed.has_value()) {
     return done({snapshot::StepResult::Status::kUnfinished});
   }
-  const auto report = [done, path = job_->writer.path()](const Result<>& stored) {
+  const auto report = [this, done, path = job_->writer.path()](const Result<>& stored) {
     done(stored ? snapshot::StepResult{.status = snapshot::StepResult::Status::kDone,
                                        .directory = path}
                 : snapshot::StepResult::failure(stored.error() + kDiskAdvice));
+    checkpoints_.repair_if_damaged(stored);
   };
   if (!*job_->checkpointed) {
     return report(*job_->checkpointed);

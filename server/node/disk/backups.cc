@@ -38,10 +38,6 @@ Backups::Backups(const NodeContext& context, const StorageLifecycle& storage,
   for (const survey::Topic topic : {survey::Topic::kBackupStep, survey::Topic::kLastBackup}) {
     channel.surveys().serve(topic, std::bind_front(&Backups::receive, this));
   }
-  const auto& of_redis = context.config->ignored;
-  if (const auto name = of_redis.find("dbfilename"); name != of_redis.end()) {
-    checkpoints.set_redis_snapshot(name->second);
-  }
 }
 
 void Backups::start() {

@@ -9,6 +9,7 @@
 #include "protocol/peer/membership/node_record_codec.h"
 #include "server/backup/checkpoint_files.h"
 #include "server/io/loop.h"
+#include "server/node/disk/redis_files.h"
 
 namespace kindred::node {
 
@@ -38,7 +39,7 @@ void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
     bool has_notified = false;
     const auto notify = [&] {
       if (!std::exchange(has_notified, true)) {
-        tasks_.run_on_main(captured);
+        context_.tasks.run_on_main(captured);
       }
     };
     files.scripts = sources_.scripts_file();
@@ -52,20 +53,20 @@ void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
 
 void Checkpoints::run(std::function<Result<>()> task, Done done) {
   thread_->post([this, work = std::move(task), then = std::move(done)] {
-    tasks_.run_on_main([then, result = work()] { then(result); });
+    context_.tasks.run_on_main([then, result = work()] { then(result); });
   });
 }
 
 void Checkpoints::run_or_warn(const std::string& action, std::function<Result<>()> task) {
   run(std::move(task), [this, action](const Result<>& result) {
     if (!result) {
-      log_.warning("Could not " + action + ": " + result.error());
+      context_.log.warning("Could not " + action + ": " + result.error());
     }
   });
 }
 
 void Checkpoints::after_queued_tasks(std::function<void()> done) {
-  thread_->post([this, then = std::move(done)] { tasks_.run_on_main(then); });
+  thread_->post([this, then = std::move(done)] { context_.tasks.run_on_main(then); });
 }
 
 Result<> Checkpoints::check_supported() const {
@@ -76,34 +77,22 @@ Result<> Checkpoints::check_supported() const {
   return {};
 }
 
-/// A backup job from the days of Redis copies this file after a save, and would never notice that
-/// it no longer changes. The new name matches neither `dump.rdb*` nor `*.rdb`.
-Result<> Checkpoints::set_redis_snapshot_aside() {
-  const NodeDirectory& directory = storage_.directory();
-  const std::string path = directory.path_of(redis_snapshot_);
-  if (std::error_code missing; !std::filesystem::is_regular_file(path, missing)) {
-    return {};
+void Checkpoints::repair_if_damaged(const Result<>& result) {
+  if (result || !result.error().starts_with(status_code_name(plugins::StatusCode::kCorruption))) {
+    return;
   }
-  std::string aside;
-  for (unsigned number = 1; aside.empty() || storage::is_present(aside); ++number) {
-    aside = directory.path_of("old-" + redis_snapshot_ + "." + std::to_string(number));
-  }
-  if (const Result<> renamed = storage::rename_durably(path, aside); !renamed) {
-    return make_error(renamed.error() +
-                      "; move it away, because a save does not update it and a copy of it would "
-                      "hold old data");
-  }
-  log_.warning("Renamed '" + path + "' to '" + aside +
-               "', because SAVE and BGSAVE write no RDB file and a copy of it would hold old data. "
-               "Change any job that copies it to use 'kindred-ctl backup' or 'kindred-ctl export'");
-  return {};
+  // A node that holds the only replica of some keys does not salvage its files. A scrub can still
+  // replace a damaged value.
+  context_.workers.post_to_all(
+      [](worker::Worker& worker) { worker.driver()->shard().scrub_all(worker.state().now); });
+  context_.workers.main().state().node.storage.engine_damaged(result.error());
 }
 
 void Checkpoints::save(bool in_background, const Done& answer) {
-  // This comes first, because a job may copy the file whatever the reply is.
-  if (const Result<> moved = set_redis_snapshot_aside(); !moved) {
+  // This comes first, because a job may copy Redis's files whatever the reply is.
+  if (const Result<> moved = set_redis_files_aside(*context_.config, context_.log); !moved) {
     saves_.last_failed = true;
-    log_.warning("Could not save: " + moved.error());
+    context_.log.warning("Could not save: " + moved.error());
     return answer(make_error("ERR " + moved.error()));
   }
   if (saves_.begun_us != 0) {
@@ -119,12 +108,13 @@ void Checkpoints::save(bool in_background, const Done& answer) {
   const std::string target =
       std::filesystem::absolute(storage_.directory().path_of(kSavesDirectory)).string() + "/" +
       checkpoint_name_at(io::Loop::unix_ms());
-  log_.notice("Backup '" + target + "' started");
+  context_.log.notice("Backup '" + target + "' started");
   create_saved(target, [this, answer, in_background, target](const Result<>& saved) {
     save_done(target, saved);
     if (!in_background) {
       answer(saved ? saved : make_error("ERR " + saved.error()));
     }
+    repair_if_damaged(saved);
   });
 }
 
@@ -139,8 +129,11 @@ void Checkpoints::create_saved(const std::string& target, const Done& done) {
     removed ? create_saved(target, done) : done(removed);
   };
   const auto written = [=, this](const Result<>& saved) {
-    saved&&* is_outdated ? run([target] { return storage::remove_tree(target); }, repeat)
-                         : done(saved);
+    if (!saved || !*is_outdated) {
+      return done(saved);
+    }
+    context_.log.notice("Backup '" + target + "' starts again, because a key migration has ended");
+    run([target] { return storage::remove_tree(target); }, repeat);
   };
   create(target, written, captured);
 }
@@ -155,7 +148,7 @@ uint32_t Checkpoints::ended_migrations() const {
 
 void Checkpoints::note_saved() {
   saves_.last_save_s = io::Loop::unix_ms() / 1000;
-  last_save_s_.store(saves_.last_save_s, std::memory_order_relaxed);
+  context_.shared.last_save_s.store(saves_.last_save_s, std::memory_order_relaxed);
 }
 
 void Checkpoints::save_done(const std::string& target, const Result<>& saved) {
@@ -163,9 +156,9 @@ void Checkpoints::save_done(const std::string& target, const Result<>& saved) {
   saves_.begun_us = 0;
   saves_.last_failed = !saved;
   if (saves_.last_failed) {
-    return log_.warning("Backup '" + target + "': " + saved.error());
+    return context_.log.warning("Backup '" + target + "': " + saved.error());
   }
-  log_.notice("Backup '" + target + "' is complete");
+  context_.log.notice("Backup '" + target + "' is complete");
   ++saves_.count;
   note_saved();
   // Remove old checkpoints on the thread that writes new ones, so that this cannot race with the

@@ -1,16 +1,14 @@
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "server/io/background_thread.h"
-#include "server/log/log.h"
 #include "server/metrics/metrics.h"
 #include "server/node/disk/storage_lifecycle.h"
-#include "server/node/task_runner.h"
+#include "server/node/node_context.h"
 
 namespace kindred::node {
 
@@ -31,14 +29,8 @@ class Checkpoints {
     std::function<std::string()> scripts_file;  // Called on the checkpoint thread.
   };
 
-  /// The time that LASTSAVE returns is published in `last_save_s`.
-  Checkpoints(const StorageLifecycle& storage, Sources sources, std::atomic<uint64_t>& last_save_s,
-              TaskRunner& tasks, logging::Log& log)
-      : storage_(storage),
-        sources_(std::move(sources)),
-        last_save_s_(last_save_s),
-        tasks_(tasks),
-        log_(log) {
+  Checkpoints(const NodeContext& context, const StorageLifecycle& storage, Sources sources)
+      : context_(context), storage_(storage), sources_(std::move(sources)) {
     note_saved();
   }
 
@@ -58,8 +50,9 @@ class Checkpoints {
   void run_or_warn(const std::string& action, std::function<Result<>()> task);
   /// Calls `done` on the main thread when the tasks that are now queued have finished.
   void after_queued_tasks(std::function<void()> done);
-  /// Sets the name of the file in the data directory that Redis's SAVE would have written.
-  void set_redis_snapshot(std::string name) { redis_snapshot_ = std::move(name); }
+  /// Starts the repair of the node's data if `result`, of making or reading a checkpoint, shows
+  /// that it is damaged. Otherwise every backup would fail until a scrub found the place.
+  void repair_if_damaged(const Result<>& result);
   /// Implements SAVE and BGSAVE, which keep only their latest checkpoint. The error that
   /// `answer` may receive is an error reply.
   void save(bool in_background, const Done& answer);
@@ -68,19 +61,15 @@ class Checkpoints {
  private:
   void write_checkpoint(const std::string& target, const Done& done,
                         const std::function<void()>& captured);
-  Result<> set_redis_snapshot_aside();
   void create_saved(const std::string& target, const Done& done);
   uint32_t ended_migrations() const;
   void note_saved();
   void save_done(const std::string& target, const Result<>& saved);
 
+  const NodeContext& context_;
   const StorageLifecycle& storage_;
   Sources sources_;
-  std::atomic<uint64_t>& last_save_s_;
-  TaskRunner& tasks_;
-  logging::Log& log_;
   metrics::SaveMetrics saves_;
-  std::string redis_snapshot_ = "dump.rdb";
   /// Checkpoints are slow, so they have their own thread.
   std::optional<io::BackgroundThread> thread_;
 };

@@ -1,6 +1,7 @@
 #include "server/tools/transfer/append_only/manifest.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <filesystem>
 #include <format>
 #include <fstream>
@@ -9,6 +10,7 @@
 
 #include "protocol/resp/inline_request.h"
 #include "replication/base/text.h"
+#include "server/storage/files.h"
 
 namespace kindred::transfer {
 
@@ -96,6 +98,30 @@ Result<> check_is_whole(const Path& path) {
   return {};
 }
 
+/// A node renames Redis's NAME to old-NAME.NUMBER when it starts, which is before the import.
+/// Returns the path that a missing file, or its directory, has got in this way, or else `path`.
+Result<Path> follow_renaming(const Path& path) {
+  std::error_code unreadable;  // Opening the file reports it.
+  if (!path.has_relative_path() || std::filesystem::exists(path, unreadable)) {
+    return path;
+  }
+  const Result<Path> directory = follow_renaming(path.parent_path());
+  KINDRED_TRY(directory);
+  const Path named = *directory / path.filename();
+  const std::string prefix = std::format("old-{}.", path.filename().string());
+  std::vector<Path> renamed =
+      storage::list_directory(directory->empty() ? "." : *directory).value_or(std::vector<Path>());
+  std::erase_if(renamed, [&](const Path& entry) {
+    const std::string name = entry.filename();
+    return !name.starts_with(prefix) || !parse_number(name.substr(prefix.size()));
+  });
+  if (renamed.size() > 1) {
+    return make_error(std::format("{} has been renamed several times; name one of {}*",
+                                  named.string(), (*directory / prefix).string()));
+  }
+  return renamed.empty() ? named : renamed.front();
+}
+
 /// Returns the manifest that `path` names or contains, or nullopt if it is another file.
 Result<std::optional<Path>> find_manifest(const Path& path) {
   std::error_code error;
@@ -117,7 +143,14 @@ Result<std::optional<Path>> find_manifest(const Path& path) {
 
 }  // namespace
 
-Result<std::vector<InputFile>> open_inputs(const std::string& path) {
+Result<std::vector<InputFile>> open_inputs(const std::string& named) {
+  const Result<Path> found = follow_renaming(named);
+  KINDRED_TRY(found);
+  const Path& path = *found;
+  if (path != named) {
+    std::fprintf(stderr, "importing %s, to which a node has renamed %s\n", path.c_str(),
+                 named.c_str());
+  }
   const auto manifest = find_manifest(path);
   KINDRED_TRY(manifest);
   if (!*manifest && !path.empty()) {
@@ -129,6 +162,10 @@ Result<std::vector<InputFile>> open_inputs(const std::string& path) {
   for (const Path& part : *paths) {
     Result<InputFile> file = InputFile::open(part);
     KINDRED_TRY(file);
+    // Redis leaves files of commands empty, but never a snapshot.
+    if (*manifest && file->size() == 0 && part.extension() == ".rdb") {
+      return make_error(part.string() + " is damaged: it is empty");
+    }
     if (!*manifest || file->size() != 0) {
       files.push_back(std::move(*file));
     }

@@ -8,9 +8,10 @@
 
 namespace kindred::transfer {
 
-/// Opens the files that hold the data of `path`, in the order in which Redis loads them. For an
+/// Opens the files that hold the data of `named`, in the order in which Redis loads them. For an
 /// append-only directory or its manifest, these are the base file and the increments that are not
 /// empty. Any other path is one file, which is refused if it is only a part of such a directory.
-Result<std::vector<InputFile>> open_inputs(const std::string& path);
+/// Files that a node has renamed are also found under their old names.
+Result<std::vector<InputFile>> open_inputs(const std::string& named);
 
 }  // namespace kindred::transfer
