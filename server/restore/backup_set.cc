@@ -240,8 +240,8 @@ Result<> BackupSet::check_complete(const Part& any_part) const {
 }
 
 /// A node that saved before a key migration ended may lack the keys that moved to it, and one that
-/// saved afterwards lacks those that moved away. Returns whether the nodes on one side of it have a
-/// replica of every partition.
+/// saved afterwards lacks those that moved away. Returns whether the nodes on one side of it
+/// include at least half the replicas of every partition, and thus have every write of a majority.
 bool BackupSet::has_one_side_of_migrations() const {
   std::map<uint32_t, std::vector<NodeId>> sides;
   for (const auto& checkpoint : checkpoints_) {
@@ -251,7 +251,10 @@ bool BackupSet::has_one_side_of_migrations() const {
   const auto has_all_partitions = [&cluster](const auto& side) {
     for (PartitionIndex partition = 0; partition < cluster.ring.partition_count(); ++partition) {
       const auto replicas = cluster.serving_replicas(partition);
-      if (std::ranges::find_first_of(replicas, side.second) == replicas.end()) {
+      const auto is_on_side = [&side](NodeId node) {
+        return std::ranges::contains(side.second, node);
+      };
+      if (2 * std::ranges::count_if(replicas, is_on_side) < std::ssize(replicas)) {
         return false;
       }
     }

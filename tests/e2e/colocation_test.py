@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import json
+import os
 import subprocess
 import threading
 import unittest
@@ -236,6 +237,22 @@ class BackupsDuringMigrationTest(unittest.TestCase):
             return "starts again" in second.log()
         wait_until(has_started_again, 120, "a backup meets a change of phase")
 
+    def test_a_save_starts_again_when_a_migration_ends(self):
+        """The checkpoint thread waits at a pipe in place of a file, while the save is queued and the keys move."""
+        node = self.enterContext(Cluster(1, self.DIRECTIVES)).nodes[0]
+        client, pipe = raw_client(node.port), node.data / "last-backup.new"
+        fill(node.port, 50)
+        os.mkfifo(pipe)
+        backup = self.pool.submit(self.back_up, node, "blocker")
+        node.wait_for_log("blocker' is complete", 60)
+        client.execute_command("BGSAVE")
+        client.execute_command(*self.CHANGES[0].split())
+        pipe.read_bytes()
+        backup.result()
+        wait_until(lambda: client.info()["rdb_saves"] == 1, 60, "the save is complete")
+        self.assert_restores(node, *(node.data / "saves").iterdir())
+        self.assertIn("starts again, because a key migration has ended", node.log())
+
     def test_a_transfer_reads_each_key_once_if_a_migration_restarts_its_scan(self):
         """Exports read as copies do, but only a copy can be held up in the middle of its scan."""
         node = self.enterContext(Cluster(1, self.DIRECTIVES)).nodes[0]
@@ -264,6 +281,16 @@ class BackupsDuringMigrationTest(unittest.TestCase):
         late = self.save(second)
         self.assertIn("moved to other nodes", restore(self.target, early, late, exit_code=1))
         self.assert_restores(first, self.save(first), late)
+
+    def test_saves_are_refused_if_only_a_minority_of_replicas_is_on_each_side_of_a_migration(self):
+        cluster = self.enterContext(Cluster(4, self.DIRECTIVES))
+        cluster.settle()
+        early = [self.save(node) for node in cluster.nodes[:2]]
+        raw_client(cluster.ports[0]).execute_command(*self.CHANGES[0].split())
+        wait_until(lambda: len({raw_client(port).info()["ring_epoch"] for port in cluster.ports}) == 1, 60,
+                   "all nodes know that the migration has ended")
+        late = [self.save(node) for node in cluster.nodes[2:]]
+        self.assertIn("moved to other nodes", restore(self.target, *early, *late, exit_code=1))
 
 
 class AutomaticColocationTest(unittest.TestCase):

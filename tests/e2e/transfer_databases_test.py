@@ -5,6 +5,7 @@ import socketserver
 import threading
 
 from harness import transferring
+from harness.cluster import Cluster
 from harness.following import raw_client, run_all
 from harness.process import free_port
 from harness.transferring import address
@@ -98,6 +99,15 @@ class TransferDatabasesTest(transferring.TransferTest):
             printed = self.ctl(*arguments, "--to-database", 5, stdin=stdin, code=1)
             self.assertIn("1 failed failed: same: the key of database 2 would overwrite that of database 0", printed)
             self.assertEqual(contents(self.node), {(5, "same"): 1, (5, "first"): 1, (5, "second"): 2})
+
+    def test_a_restore_into_one_database_overwrites_no_key(self):
+        source = self.enterContext(Cluster(1, {"storage-engine": "rocksdb"})).nodes[0]
+        run_all(raw_client(source.port), ["MSET same 1 first 1 gone 1", "DEL gone", "SELECT 2",
+                                          "MSET same 1 second 2 gone 2", "RING BACKUP one"])
+        printed = self.ctl("restore", source.data / "backups" / "one", "--work-dir", self.folder, "--to-database", 5,
+                           "--existing", "replace", code=1)
+        self.assertRegex(printed, "1 failed failed: same: the key of database . would overwrite that of database")
+        self.assertEqual(contents(self.node), {(5, "same"): 1, (5, "first"): 1, (5, "second"): 2, (5, "gone"): 2})
 
     def test_a_server_is_not_copied_onto_itself(self):
         for server in (self.node, self.start_redis()):

@@ -22,6 +22,7 @@
 #include "server/restore/backup_set.h"
 #include "server/restore/merged_keys.h"
 #include "server/tools/transfer/command_sender.h"
+#include "server/tools/transfer/databases.h"
 #include "server/tools/transfer/retrying_client.h"
 
 namespace kindred::transfer {
@@ -223,7 +224,7 @@ class BackupRestore {
     const bool has_all_keys = progress_.finish();
     KINDRED_TRY(written);
     KINDRED_TRY(write_users());  // A cache that has evicted keys is still of use.
-    return has_all_keys ? finish() : make_error("the target refused some keys, or evicted some");
+    return has_all_keys ? finish() : make_error("some keys failed, or the target evicted some");
   }
 
  private:
@@ -328,6 +329,7 @@ class BackupRestore {
     progress_.start(0);
     std::map<uint64_t, DatabaseSender> senders;
     uint64_t sent = 0;
+    MergedNames names;
     restore::MergedKeys keys(backup_->checkpoints(), config);
     const Result<> merged = keys.for_each([&](const KeyRef& key, const State& state) {
       const uint64_t database = config.database(database_of(key.key)).number;
@@ -342,6 +344,12 @@ class BackupRestore {
         return true;
       }
       progress_.expect(++sent * kSlotCount / (key.slot + 1U));
+      if (const Result<> added =
+              wanted.merges_databases() ? names.add(database, std::string(name)) : Result<>();
+          !added) {
+        progress_.failed(name, added.error());
+        return true;
+      }
       const uint64_t to = wanted.to_database.value_or(database);
       CommandSender& sender = senders.try_emplace(to, endpoint_, progress_).first->second.sender;
       return sender.send(wanted.select_for(database)) && sender.send(std::move(command));
