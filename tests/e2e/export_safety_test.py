@@ -1,9 +1,13 @@
 """An export harms neither its reader nor the previous file. KINDRED_REDIS8 and KINDRED_VALKEY9 name further servers."""
 
 import fcntl
+import os
 import stat
+import subprocess
+import unittest
 
 from harness import transferring
+from harness.cluster import ctl_program
 from harness.following import NEWER_SOURCES, Export, run_all
 from harness.transferring import address
 
@@ -61,6 +65,29 @@ class ExportSafetyTest(transferring.TransferTest):
         self.client.delete("other")
         self.assertIn("failed: s: no RDB file", self.ctl("export", self.folder / "dump.rdb", code=1))
         self.assert_has_entries(self.start_redis("--dir", self.folder, "--dbfilename", "dump.rdb.part").client)
+        fetched = self.folder / "fetched.rdb"
+        done = subprocess.run(["redis-cli", "-p", str(self.node.port), "--rdb", fetched], capture_output=True,
+                              timeout=60, check=False)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn(b"--trailers", done.stderr + (fetched.read_bytes() if fetched.exists() else b""))
+
+    def test_libraries_are_told_apart_however_their_names_are_introduced(self):
+        for name in "ab":
+            self.client.function_load(f"#!lua NAME={name}\nredis.register_function('{name}', function() end)")
+        server = self.start_redis()
+        self.ctl("copy", address(self.node), address(server))
+        self.assertEqual(len(server.run("FUNCTION LIST")[0]), 2)
+
+    @unittest.skipUnless(os.getuid() == 0, "only root can make a file of a foreign group")
+    def test_the_rights_of_a_group_do_not_pass_to_another(self):
+        file = self.folder / "dump.rdb"
+        file.touch()
+        file.chmod(0o640)
+        os.chown(file, 12345, 12345)
+        for groups, expected in (("--groups=12345", (12345, 0o640)), ("--clear-groups", (os.getgid(), 0o600))):
+            subprocess.run(["setpriv", "--bounding-set=-chown", groups, ctl_program(), "-p", str(self.node.port),
+                            "export", file], capture_output=True, timeout=60, check=True)
+            self.assertEqual((file.stat().st_gid, stat.S_IMODE(file.stat().st_mode)), expected)
 
     def test_only_a_complete_export_replaces_the_file(self):
         file, link = self.folder / "dump.rdb", self.folder / "latest.rdb"

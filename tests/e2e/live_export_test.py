@@ -104,6 +104,9 @@ class LiveExportTest(unittest.TestCase):
         self.assertEqual(refused.returncode, 1)
         self.assertIn("+ring|report", refused.stderr)
         self.assertEqual(export("--partial").returncode, 0)
+        run_all(self.client, ["ACL SETUSER default -info"])
+        self.assertIn("+info", export().stderr)
+        self.assertIn("done: 1 keys", export("--partial").stderr)
 
     def test_a_copy_waits_for_the_writes_that_its_site_has_missed(self):
         without_hints = {"ring-partitions": 16, "hint-store-max": 0, "background-rate": "300kb"}
@@ -118,6 +121,13 @@ class LiveExportTest(unittest.TestCase):
         cluster.wait_for_members(node, 3)
         cluster.heal()
         cluster.wait_for_members(node, 6)
+        fetched = node.folder / "fetched.rdb"
+        fetch = subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", fetched], capture_output=True, timeout=60,
+                               check=False)
+        if fetch.returncode == 0:  # Only a slow machine gets here after the site has caught up.
+            self.assertEqual(fetched.read_bytes().count(b"{one-partition}"), 200)
+        else:
+            self.assertRegex(fetch.stderr, b"TRYAGAIN|NOREPLICAS")
         done = subprocess.run([ctl_program(), "copy", f"127.0.0.1:{node.port}", f"127.0.0.1:{target.port}"], timeout=120,
                               text=True, capture_output=True, check=False)
         self.assertEqual((done.returncode, target.client.dbsize()), (0, 200), done.stderr)

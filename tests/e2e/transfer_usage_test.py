@@ -1,5 +1,7 @@
 """Transfers leave the order of eviction alone. KINDRED_REDIS74, KINDRED_REDIS8 and KINDRED_VALKEY9 have NO-TOUCH."""
 
+import subprocess
+
 from harness import transferring
 from harness.following import NEWER_SOURCES, Export, Import, run_all
 from harness.transferring import address
@@ -42,6 +44,14 @@ class TransferUsageTest(transferring.TransferTest):
             unchecked = () if NEWER_SOURCES else ("--no-compare", "--drop-siblings")
             self.finish(Export(self.folder, self.node.port, server.port, "--overwrite", "--finish", *unchecked))
             self.assert_usage(self.client, server.client)
+
+    def test_a_fetched_file_has_the_usage(self):
+        for policy in USAGES:
+            self.prepare(policy, self.client)
+            subprocess.run(["redis-cli", "-p", str(self.node.port), "--rdb", self.folder / "dump.rdb"],
+                           capture_output=True, timeout=60, check=True)
+            loaded = self.start_redis("--dir", self.folder, "--maxmemory-policy", policy, "--lfu-decay-time", 0)
+            self.assert_usage(self.client, loaded.client)
 
     def test_the_way_in_keeps_the_usage(self):
         server = self.start_redis(program=("redis-server", *NEWER_SOURCES)[-1])

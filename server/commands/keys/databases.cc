@@ -10,8 +10,10 @@
 #include "protocol/command/errors.h"
 #include "protocol/rdb/file_writer.h"
 #include "protocol/rdb/payload.h"
+#include "protocol/rdb/trailers.h"
 #include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
+#include "protocol/resp/reply_parser.h"
 #include "replication/colocation/migrating_page.h"
 #include "replication/ports/scan.h"
 #include "replication/types/items.h"
@@ -530,19 +532,25 @@ struct UnsentRdb {
     uint8_t type = 0;
     uint64_t expire_at_ms = 0;
     Value contents;
+    rdb::Usage usage;
   };
 
   void encode() {
     for (const Key& key : std::exchange(keys, {})) {
-      is_valid &=
-          file.add_key(key.database, key.name, rdb::encode_payload(key.type, key.contents.bytes()),
-                       key.expire_at_ms);
+      const std::string payload = rdb::encode_payload(key.type, key.contents.bytes());
+      if (rdb::trailers_in(payload)) {
+        error =
+            "ERR a stream has a value that would crash some releases of Redis and Valkey; "
+            "`kindred-ctl export` names it, and writes it for your release with --trailers";
+      } else if (!file.add_key(key.database, key.name, payload, key.expire_at_ms, key.usage)) {
+        error = "ERR a key has a type that RDB files cannot hold; `kindred-ctl export` names it";
+      }
     }
   }
 
   std::vector<Key> keys;
   std::string bytes;
-  bool is_valid = true;
+  std::string_view error;  // The reply if a key could not be encoded.
   rdb::FileWriter file{[this](std::string_view more) { bytes += more; }, rdb::kVersionOfFunctions};
 };
 
@@ -646,8 +654,8 @@ class RdbStream {
       call_.error(error_text::kStopping);
     } else if (database_ids() != database_ids_) {
       call_.error("TRYAGAIN SWAPDB has moved keys during SYNC; start again");
-    } else if (!unsent_->is_valid) {
-      call_.error("ERR a key has a type that RDB files cannot hold; `kindred-ctl export` names it");
+    } else if (!unsent_->error.empty()) {
+      call_.error(unsent_->error);
     } else {
       return true;
     }
@@ -672,12 +680,41 @@ class RdbStream {
     co_return false;
   }
 
+  /// Reads what OBJECT IDLETIME or OBJECT FREQ returns, if the node tracks accesses.
+  Async<bool> read_usages(std::span<const KeyScan::Found> keys, std::span<rdb::Usage> usages) {
+    if (!call_.hub().settings().cache.tracks_accesses()) {
+      co_return true;
+    }
+    std::vector<Operation> reads(keys.size());
+    for (size_t i = 0; i < keys.size(); ++i) {
+      reads[i].kind = OpKind::kRead;
+      reads[i].key = layout().client_key(number_of_database(call_, keys[i].database), keys[i].name);
+      reads[i].flags = op_flag::kWithoutValues | op_flag::kWantUsage;
+    }
+    const std::vector<Outcome> outcomes = co_await execute_all(call_, reads);
+    const uint64_t now_ms = call_.now_ms();
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const auto* usage = std::get_if<KeyUsage>(&outcomes[i].detail);
+      if (usage != nullptr && call_.hub().settings().cache.is_lfu()) {
+        usages[i].frequency = usage->frequency;
+      } else if (usage != nullptr) {
+        usages[i].idle_s = (now_ms - std::min(now_ms, usage->accessed_ms)) / 1000;
+      }
+    }
+    co_return !any_failed(call_, outcomes);
+  }
+
   /// Sends some of the unread keys.
   Async<bool> send_keys() {
     const auto batch =
         std::span(unread_).last(std::min(unread_.size(), read_window(largest_bytes_)));
     const std::vector<KeyScan::Found> keys(batch.begin(), batch.end());
     unread_.resize(unread_.size() - keys.size());
+    std::vector<rdb::Usage> usages(keys.size());
+    const bool has_usages = co_await read_usages(keys, usages);
+    if (!has_usages) {
+      co_return false;
+    }
     Outcome failed;
     size_t bytes = 0;
     largest_bytes_ -= largest_bytes_ / 4;
@@ -691,7 +728,7 @@ class RdbStream {
         bytes += outcome.value.size();
         largest_bytes_ = std::max<size_t>(largest_bytes_, outcome.value.size());
         unsent_->keys.push_back({number_of_database(call_, keys[part].database), keys[part].name,
-                                 found->type, found->expire_at_ms, outcome.value});
+                                 found->type, found->expire_at_ms, outcome.value, usages[part]});
       }
     };
     AsyncTask& task = AsyncTask::of(call_);
@@ -726,6 +763,20 @@ class RdbStream {
   size_t largest_bytes_ = kBatchBytesMax;  // Estimates the largest of the next values.
 };
 
+/// Returns whether reads see every acknowledged write, which hints or a lagging site can prevent.
+Async<bool> are_writes_delivered(Call& call) {
+  const auto request = [](session::NodeService& service, ClientToken token) {
+    service.report_cluster(token, resp::RespVersion::kResp2, /*with_partitions=*/false);
+  };
+  const NodeResponse response = co_await ask_node(call, request);
+  resp::ReplyParser parser;
+  parser.feed(std::get<std::string>(response));
+  resp::Reply report;
+  const resp::Reply* delivered =
+      parser.next(report) == resp::ReplyStatus::kReply ? report.find("writes_delivered") : nullptr;
+  co_return delivered != nullptr && delivered->integer != 0;
+}
+
 Async<> sync_rdb(Call& call) {
   session::Session& client = call.session();
   if (!client.info().wants_only_rdb || !client.info().accepts_eof_marker) {
@@ -738,6 +789,14 @@ Async<> sync_rdb(Call& call) {
     co_return call.error(
         "NOREPLICAS acknowledged writes may exist only on nodes that are down; start those nodes, "
         "or do without them with `kindred-ctl export --partial`");
+  }
+  if (!client.info().wants_only_functions) {
+    const bool is_current = co_await are_writes_delivered(call);
+    if (!is_current) {
+      co_return call.error(
+          "TRYAGAIN replicas have not yet received the writes that they missed; retry, or use "
+          "`kindred-ctl export`, which waits for them");
+    }
   }
   client.info().no_touch = true;
   RdbStream stream(call);

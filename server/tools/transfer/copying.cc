@@ -17,6 +17,7 @@
 #include "protocol/rdb/file_reader.h"
 #include "protocol/rdb/file_writer.h"
 #include "protocol/rdb/payload.h"
+#include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 #include "replication/base/text.h"
 #include "server/tools/transfer/command_sender.h"
@@ -42,6 +43,9 @@ class KeyReader {
   /// The progress display of a shard has already been started.
   void run(bool is_shard) {
     leave_keys_untouched(source_);
+    if (!selection_.may_lack_writes) {
+      check_link_to_primary(source_);
+    }
     if (!selection_.may_lack_writes && is_product(source_, "kindred") && !wait_for_all_writes()) {
       return;
     }
@@ -230,7 +234,7 @@ class ShardedSource {
     std::map<std::string, std::string> by_name;
     visit([&](RetryingClient& server, const SourceShard& /*shard*/) {
       for (const std::string& code : read_libraries(server, selection_, progress_)) {
-        const size_t at = std::min(code.find("name="), code.size());
+        const size_t at = std::min(resp::lower_case(code).find("name="), code.size());
         const std::string name = code.substr(at, code.find_first_of(" \r\n", at) - at);
         if (by_name.try_emplace(name, code).first->second != code && selection_.has_libraries()) {
           progress_.failed(name, "the shards have different versions of this function library");

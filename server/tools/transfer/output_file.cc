@@ -40,6 +40,15 @@ std::optional<std::string> replaceable_file(std::filesystem::path path) {
   return std::nullopt;
 }
 
+/// Lets those who could read the previous file read the new one, as far as this process may. Only
+/// root may give a file away, and the rights of its group must not pass to another group.
+bool copy_permissions(const struct stat& previous, int file) {
+  const bool has_group = ::fchown(file, previous.st_uid, previous.st_gid) == 0 ||
+                         ::fchown(file, static_cast<uid_t>(-1), previous.st_gid) == 0;
+  const mode_t mode = previous.st_mode & (has_group ? ACCESSPERMS : S_IRWXU | S_IRWXO);
+  return (has_group || errno == EPERM) && (::fchmod(file, mode) == 0 || errno == EPERM);
+}
+
 bool copy_contents(std::FILE* from, std::FILE* to) {
   if (std::fseek(from, 0, SEEK_SET) != 0) {
     return false;
@@ -85,10 +94,7 @@ Result<> OutputFile::open_part() {
       opened.st_ino != named.st_ino) {
     return make_error("another export is writing " + part);
   }
-  // Those who could read the previous file can read the new one. Only root may give files away.
-  if (::ftruncate(file, 0) != 0 ||
-      (replaces && ((::fchown(file, previous.st_uid, previous.st_gid) != 0 && errno != EPERM) ||
-                    (::fchmod(file, previous.st_mode & ACCESSPERMS) != 0 && errno != EPERM)))) {
+  if (::ftruncate(file, 0) != 0 || (replaces && !copy_permissions(previous, file))) {
     return output_error("write", part);
   }
   return {};

@@ -309,7 +309,12 @@ uint64_t RetryingClient::max_bulk_length() {
 }
 
 bool is_product(RetryingClient& server, const std::string& name, uint64_t database) {
-  return !info_field(server.ask({"INFO", "server"}, database).text, name + "_version").empty();
+  const resp::Reply info = server.ask({"INFO", "server"}, database);
+  if (info.is_error() && name == "kindred") {
+    // A user who may only read keys lacks INFO. No other server has this option.
+    return !server.ask({"SCAN", std::to_string(INT64_MAX), "DATABASES"}, database).is_error();
+  }
+  return !info_field(info.text, name + "_version").empty();
 }
 
 std::string server_identity(RetryingClient& server) {

@@ -26,11 +26,11 @@ void set_shard_address(const std::string& column, client::Endpoint* endpoint) {
 }
 
 bool is_redis_cluster(RetryingClient& source) {
-  const resp::Reply info = source.ask({"INFO"});
-  if (!info.is_error()) {
-    // Each Kindred node serves all keys, even if it answers as a cluster.
-    return info_field(info.text, "cluster_enabled") == "1" &&
-           info_field(info.text, "kindred_version").empty();
+  if (is_product(source, "kindred")) {
+    return false;  // Each node serves all keys, even if it answers as a cluster.
+  }
+  if (const resp::Reply info = source.ask({"INFO"}); !info.is_error()) {
+    return info_field(info.text, "cluster_enabled") == "1";
   }
   if (!source.ask({"CLUSTER", "NODES"}).is_error()) {
     return true;
@@ -86,6 +86,14 @@ std::vector<SourceShard> find_shards(RetryingClient& source) {
     check_slots(server, shard.slots);
   }
   return status.ok() ? shards : std::vector<SourceShard>();
+}
+
+void check_link_to_primary(RetryingClient& source) {
+  if (info_field(source.ask({"INFO", "replication"}).text, "master_link_status") == "down") {
+    source.status().fail(
+        "the source is a replica that is out of touch with its primary, so it may lack data; wait "
+        "until it has caught up, name the primary, or promote the replica with REPLICAOF NO ONE");
+  }
 }
 
 void check_slots(RetryingClient& shard, const std::string& slots) {

@@ -27,4 +27,7 @@ std::vector<SourceShard> find_shards(RetryingClient& source);
 /// Stops the transfer unless the server has exactly these slots, and is migrating none.
 void check_slots(RetryingClient& shard, const std::string& slots);
 
+/// Stops the transfer if the source is a replica that may lack some or all of its primary's data.
+void check_link_to_primary(RetryingClient& source);
+
 }  // namespace kindred::transfer

@@ -431,7 +431,8 @@ class LiveImport {
     follower_->show("draining");
     while (follower_->catch_up(position_in(source_.call({"INFO", "replication"}).text))) {
       if (follower_->quiet_time() >= kQuietTime) {
-        return true;
+        check_link_to_primary(source_);  // A replica is also quiet when it is cut off.
+        return status_.ok();
       }
       follower_->advance();
     }
