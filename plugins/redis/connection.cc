@@ -328,11 +328,8 @@ void Connection::send_waiting() {
 
 void Connection::send(PendingPtr pending) {
   Request& request = pending->request;
-  std::vector<Command> commands =
+  const std::vector<Command> commands =
       request.repeatable ? request.commands : std::move(request.commands);
-  if (request.complete) {
-    request.complete(&commands);
-  }
   pending->replies.clear();
   pending->replies.reserve(commands.size());
   pending->broken = false;

@@ -38,9 +38,6 @@ struct Request {
   // If true, the request is resent after a connection failure. Only read-only requests may set
   // this.
   bool repeatable = true;
-  // An optional callback that appends more commands to the request. It runs on the connection
-  // thread just before sending, so it can number requests in the order in which they are sent.
-  std::function<void(std::vector<Command>*)> complete;
   // Converts the replies, one per command, into the request's result. It runs on the connection
   // thread, and only if all replies arrived.
   std::function<Status(std::vector<Reply>&)> answered;

@@ -17,9 +17,9 @@ namespace {
 
 // The ledger is a single fixed-size line, so it can be overwritten in place.
 constexpr char kWritten[] =
-    "kindred-redis 1 owner %016" PRIx64 " claimed %d acknowledged %020" PRIu64 " client %020" PRIu64
-    " run %-40s\n";
-constexpr char kRead[] = "kindred-redis 1 owner %16" SCNx64 " claimed %d acknowledged %20" SCNu64
+    "kindred-redis %d owner %016" PRIx64 " claimed %d acknowledged %020" PRIu64
+    " client %020" PRIu64 " run %-40s\n";
+constexpr char kRead[] = "kindred-redis %d owner %16" SCNx64 " claimed %d acknowledged %20" SCNu64
                          " client %20" SCNu64 " run %40s";
 constexpr std::size_t kLineBytesMax = 256;
 
@@ -54,9 +54,10 @@ Status Ledger::open(const std::string& dir, std::unique_ptr<Ledger>* opened) {
 
 Status Ledger::load() {
   std::array<char, kLineBytesMax> line = {};
-  const ssize_t size = ::pread(file_.get(), line.data(), line.size() - 1, 0);
-  if (size < 0) {
-    return io_error(path_);
+  std::size_t size = 0;
+  if (Status status = read_stored_at(file_, path_, {line.data(), line.size() - 1}, 0, &size);
+      !status.ok()) {
+    return status;
   }
   std::uint64_t owner = 0;
   if (size == 0) {
@@ -65,12 +66,13 @@ Status Ledger::load() {
     }
     owner_ = hex(owner);
     Status status = store();
-    return status.ok() && ::fsync(file_.get()) != 0 ? io_error(path_) : status;
+    return status.ok() ? sync() : status;
   }
   int claimed = 0;
   std::array<char, 41> run;
-  if (std::sscanf(line.data(), kRead, &owner, &claimed, &acknowledged_, &client_, run.data()) !=
-      5) {
+  if (std::sscanf(line.data(), kRead, &format_, &owner, &claimed, &acknowledged_, &client_,
+                  run.data()) != 6 ||
+      (format_ != 1 && format_ != 2)) {
     return Status(StatusCode::kCorruption, path_ + " is not a ledger");
   }
   owner_ = hex(owner);
@@ -81,12 +83,15 @@ Status Ledger::load() {
 
 Status Ledger::store() {
   std::array<char, kLineBytesMax> line;
-  const int size = std::snprintf(line.data(), line.size(), kWritten,
+  const int size = std::snprintf(line.data(), line.size(), kWritten, format_,
                                  std::uint64_t{std::strtoull(owner_.c_str(), nullptr, 16)},
                                  claimed_ ? 1 : 0, acknowledged_, client_, run_.c_str());
-  return ::pwrite(file_.get(), line.data(), static_cast<std::size_t>(size), 0) == size
-             ? Status()
-             : io_error(path_);
+  return file_status("write", path_,
+                     write_all_at(file_, {line.data(), static_cast<std::size_t>(size)}, 0));
+}
+
+Status Ledger::sync() {
+  return ::fsync(file_.get()) == 0 ? Status() : io_error(path_);
 }
 
 Status Ledger::set_connection(const std::string& run, std::uint64_t client) {
@@ -98,7 +103,7 @@ Status Ledger::set_connection(const std::string& run, std::uint64_t client) {
 Status Ledger::set_claimed() {
   claimed_ = true;
   Status status = store();
-  return status.ok() && ::fsync(file_.get()) != 0 ? io_error(path_) : status;
+  return status.ok() ? sync() : status;
 }
 
 Status Ledger::set_acknowledged(std::uint64_t number) {

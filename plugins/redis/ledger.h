@@ -18,6 +18,8 @@ class Ledger {
   static Status open(const std::string& dir, std::unique_ptr<Ledger>* opened);
 
   const std::string& owner() const { return owner_; }
+  // True for a ledger of Kindred 1.0, which did not append the owner id to a configured prefix.
+  bool has_bare_prefix() const { return format_ == 1; }
   bool claimed() const { return claimed_; }
   std::uint64_t acknowledged() const { return acknowledged_; }
   // The server's run_id and the CLIENT ID of the last connection, or "-" and 0 before the first
@@ -34,6 +36,7 @@ class Ledger {
   // Records the sequence number of the last batch that the Redis server acknowledged. The file is
   // not synced to disk, so a machine crash may undo the update.
   Status set_acknowledged(std::uint64_t number);
+  Status sync();
 
  private:
   explicit Ledger(const std::string& dir);
@@ -42,6 +45,7 @@ class Ledger {
 
   const std::string path_;
   const File file_;
+  int format_ = 2;
   std::string owner_;
   bool claimed_ = false;
   std::uint64_t acknowledged_ = 0;

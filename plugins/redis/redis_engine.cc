@@ -121,10 +121,12 @@ class RedisEngine : public Engine {
     Address address;
     std::string prefix;
     std::uint64_t timeout_ms = 0;
+    bool salvages = false;
   };
 
   RedisEngine(Setup setup, std::unique_ptr<Ledger> ledger)
       : prefix_(std::move(setup.prefix)),
+        salvages_(setup.salvages),
         ledger_(std::move(ledger)),
         connection_(std::make_unique<Connection>(
             ConnectionSetup{std::move(setup.address), setup.timeout_ms,
@@ -145,8 +147,9 @@ class RedisEngine : public Engine {
   EngineStats stats() override;
   Status close() override {
     connection_.reset();
-    ledger_.reset();
-    return Status();
+    // After a clean shutdown, only the ledger can show that the server has lost batches.
+    const std::unique_ptr<Ledger> ledger = std::move(ledger_);
+    return ledger != nullptr ? ledger->sync() : Status();
   }
 
  private:
@@ -155,10 +158,13 @@ class RedisEngine : public Engine {
 
   Status handshake(const std::vector<Reply>& replies, std::vector<Command>* next);
   Status check_owner(const std::vector<Reply>& replies);
-  Status confirm_absence();
+  Status check_sequence(std::uint64_t sequence);
+  Status confirm_absence(std::string_view key);
   Status lost_keys() const {
-    return Status(StatusCode::kCorruption,
-                  connection_->where() + ": the Redis server was flushed, or evicts keys");
+    return Status(StatusCode::kCorruption, connection_->where() +
+                                               ": the Redis server was flushed, has loaded older "
+                                               "data or evicts keys; the prefix is '" +
+                                               prefix_ + "'");
   }
   Status read(std::vector<Command> commands, std::vector<Reply>* replies);
   Status transact(std::vector<Command> changes);
@@ -176,11 +182,11 @@ class RedisEngine : public Engine {
   Request metrics_request();
 
   const std::string prefix_;
-  std::unique_ptr<Ledger> ledger_;         // Used only on the connection thread.
-  std::uint64_t sequence_ = 0;             // Used only on the connection thread.
-  bool is_identified_ = false;             // Used only on the connection thread.
-  std::atomic<bool> has_eviction_ = true;  // False for a server that has no such setting.
-  std::atomic<bool> has_lost_keys_ = false;
+  const bool salvages_;  // Whatever the server still holds is read, without checks for losses.
+  std::unique_ptr<Ledger> ledger_;           // Used only on the connection thread.
+  bool is_identified_ = false;               // Used only on the connection thread.
+  std::atomic<bool> has_eviction_ = true;    // False for a server that has no such setting.
+  std::atomic<bool> has_lost_keys_ = false;  // All writes then fail, so the node repairs itself.
 
   std::mutex mutex_;
   // The two-byte key prefixes that may have an index (a sorted set of keys) on the Redis server.
@@ -226,32 +232,47 @@ Status RedisEngine::handshake(const std::vector<Reply>& replies, std::vector<Com
 
 Status RedisEngine::check_owner(const std::vector<Reply>& replies) {
   const Reply& owner = replies[replies.size() - 2];
-  const std::uint64_t sequence = number_of(replies.back());
   if (owner.kind == Reply::Kind::kText && owner.text != ledger_->owner()) {
     return Status(StatusCode::kInvalidArgument,
                   "another node already uses the key prefix '" + prefix_ + "'");
   }
-  if (owner.kind != Reply::Kind::kText || sequence < ledger_->acknowledged()) {
-    return Status(StatusCode::kCorruption,
-                  "the Redis server has lost data under '" + prefix_ + "': batch " +
-                      std::to_string(sequence) + " is its latest, but batch " +
-                      std::to_string(ledger_->acknowledged()) + " was acknowledged");
+  Status status = check_sequence(number_of(replies.back()));
+  if (status.ok() && owner.kind != Reply::Kind::kText && !salvages_) {
+    status =
+        Status(StatusCode::kCorruption, "the Redis server has lost the key '" + prefix_ + "owner'");
   }
-  sequence_ = std::max(sequence_, sequence);
-  return ledger_->claimed() ? Status() : ledger_->set_claimed();
+  return status.ok() && !ledger_->claimed() ? ledger_->set_claimed() : status;
 }
 
-// A key can also be absent because the server was flushed, or was configured to evict keys, since
-// the handshake. The engine then fails all later writes too, so that the node repairs itself.
-Status RedisEngine::confirm_absence() {
-  std::vector<Command> commands = {{"GET", prefix_ + "owner"}};
+// The server counts the batches that it has applied. Fewer than were acknowledged mean that it was
+// flushed or has loaded older data, which can happen without closing the connection.
+Status RedisEngine::check_sequence(std::uint64_t sequence) {
+  if (salvages_ || sequence >= ledger_->acknowledged()) {
+    return Status();
+  }
+  has_lost_keys_ = true;
+  return Status(StatusCode::kCorruption,
+                "the Redis server was flushed or has lost data under '" + prefix_ + "': batch " +
+                    std::to_string(sequence) + " is its latest, but batch " +
+                    std::to_string(ledger_->acknowledged()) + " was acknowledged");
+}
+
+// Returns kCorruption if a key may be absent only because the server has dropped it: the server now
+// evicts keys, or the index still lists `key`. No batch can run between the commands, because all
+// use one connection.
+Status RedisEngine::confirm_absence(std::string_view key) {
+  if (salvages_) {
+    return Status();
+  }
+  std::vector<Command> commands = {{"EXISTS", record_key(key)},
+                                   {"ZSCORE", index_key(index_of(key)), std::string(key)}};
   if (has_eviction_) {
     commands.push_back({"INFO", "memory"});
   }
   std::vector<Reply> replies;
   Status status = read(std::move(commands), &replies);
-  if (status.ok() && (replies[0].kind != Reply::Kind::kText ||
-                      (replies.size() > 1 && may_evict(replies[1].text)))) {
+  if (status.ok() && ((replies[0].integer == 0 && replies[1].kind == Reply::Kind::kText) ||
+                      (replies.size() > 2 && may_evict(replies[2].text)))) {
     has_lost_keys_ = true;
   }
   return has_lost_keys_ ? lost_keys() : status;
@@ -272,19 +293,22 @@ Status RedisEngine::start() {
 Status RedisEngine::read(std::vector<Command> commands, std::vector<Reply>* replies) {
   Request request;
   request.commands = std::move(commands);
+  request.commands.push_back({"GET", prefix_ + "sequence"});
   request.answered = [this, replies](std::vector<Reply>& answered) {
     for (const Reply& reply : answered) {
       if (reply.is_error()) {
         return status_of_error(connection_->where(), reply.text);
       }
     }
+    const std::uint64_t sequence = number_of(answered.back());
+    answered.pop_back();
     replies->swap(answered);
-    return Status();
+    return check_sequence(sequence);
   };
   return connection_->call(std::move(request));
 }
 
-// Runs the changes in one MULTI/EXEC, with a sequence number assigned when it is sent.
+// Runs the changes in one MULTI/EXEC, which also increments the server's count of batches.
 Status RedisEngine::transact(std::vector<Command> changes) {
   if (has_lost_keys_) {
     return lost_keys();
@@ -292,20 +316,18 @@ Status RedisEngine::transact(std::vector<Command> changes) {
   Request request;
   request.commands.push_back({"MULTI"});
   std::move(changes.begin(), changes.end(), std::back_inserter(request.commands));
+  request.commands.push_back({"INCR", prefix_ + "sequence"});
+  request.commands.push_back({"EXEC"});
   request.repeatable = false;
-  auto number = std::make_shared<std::uint64_t>(0);
-  request.complete = [this, number](std::vector<Command>* commands) {
-    *number = ++sequence_;
-    commands->push_back({"SET", prefix_ + "sequence", std::to_string(*number)});
-    commands->push_back({"EXEC"});
-  };
-  request.answered = [this, number](std::vector<Reply>& replies) {
-    Status status = status_of_transaction(connection_->where(), replies);
-    if (!status.ok()) {
+  request.answered = [this](std::vector<Reply>& replies) {
+    if (Status status = status_of_transaction(connection_->where(), replies); !status.ok()) {
       return status;
     }
-    status = ledger_->set_acknowledged(*number);
-    return status.ok() ? status : Status(StatusCode::kIoError, status.message);
+    const auto number = static_cast<std::uint64_t>(replies.back().elements.back().integer);
+    const Status checked = check_sequence(number - 1);
+    // After a loss, the ledger counts this batch too, so that the server never seems to catch up.
+    const Status stored = ledger_->set_acknowledged(std::max(number, ledger_->acknowledged() + 1));
+    return checked.ok() && !stored.ok() ? Status(StatusCode::kIoError, stored.message) : checked;
   };
   return connection_->call(std::move(request));
 }
@@ -317,7 +339,7 @@ Status RedisEngine::get(std::string_view key, std::string* value) {
     return status;
   }
   if (replies[0].kind != Reply::Kind::kText) {
-    status = confirm_absence();
+    status = confirm_absence(key);
     return status.ok() ? Status(StatusCode::kNotFound) : status;
   }
   *value = std::move(replies[0].text);
@@ -433,7 +455,7 @@ Status RedisEngine::scan(std::string_view begin, std::string_view end, ScanVisit
       break;
     }
   }
-  return confirm_absence();  // That of the keys which were not visited.
+  return confirm_absence({});  // Reports a loss among the keys that were not visited.
 }
 
 Status RedisEngine::scan_index(std::string_view index, std::string_view begin, std::string_view end,
@@ -460,8 +482,13 @@ Status RedisEngine::scan_index(std::string_view index, std::string_view begin, s
     for (std::size_t i = 0; i < keys[0].elements.size(); ++i) {
       const Reply& value = values[0].elements[i];
       bytes += value.text.size();
-      // A missing value means that the key was deleted after the index was read.
-      if (value.kind == Reply::Kind::kText && !visitor(keys[0].elements[i].text, value.text)) {
+      if (value.kind != Reply::Kind::kText) {
+        // The key was deleted after the index was read, or is lost, which scan() reports.
+        if (Status absent = confirm_absence(keys[0].elements[i].text);
+            !absent.ok() && !has_lost_keys_) {
+          return absent;
+        }
+      } else if (!visitor(keys[0].elements[i].text, value.text)) {
         *stopped = true;
         return status;
       }
@@ -555,6 +582,7 @@ Status read_settings(const OpenOptions& options, RedisEngine::Setup* setup) {
         "unix://[[user]:password@]/path[?db=database]");
   }
   setup->prefix = reader.text("prefix", "");
+  setup->salvages = options.salvages;
   setup->timeout_ms = reader.number("timeout-ms", 5000, 1, kTimeoutMsMax);
   return reader.finish();
 }
@@ -574,8 +602,9 @@ OpenedEngine open_redis_engine(const OpenOptions& options) {
   if (!status.ok()) {
     return {std::move(status), nullptr};
   }
-  if (setup.prefix.empty()) {
-    setup.prefix = "kindred:" + ledger->owner() + ":";
+  // With the owner id, a salvage can copy the keys into a new directory on the same server.
+  if (setup.prefix.empty() || !ledger->has_bare_prefix()) {
+    setup.prefix = (setup.prefix.empty() ? "kindred:" : setup.prefix) + ledger->owner() + ":";
   }
   auto engine = std::make_unique<RedisEngine>(std::move(setup), std::move(ledger));
   status = engine->start();

@@ -6,7 +6,7 @@ import unittest
 
 import redis
 from harness.cluster import Cluster, redis_cli
-from harness.process import Process
+from harness.redis_backend import RedisBackend
 from harness.wait import wait_until
 
 
@@ -60,13 +60,10 @@ class EnginesTest(unittest.TestCase):
         """Starts a redis-server and returns the directives that make a node store its data there."""
         folder = tempfile.TemporaryDirectory(prefix="kindred-redis-")
         self.addCleanup(folder.cleanup)
-        socket = pathlib.Path(folder.name) / "socket"
-        server = Process("redis", ["redis-server", "--port", 0, "--unixsocket", socket, "--save", "",
-                                   "--dir", folder.name], folder.name)
-        server.start()
+        server = RedisBackend(pathlib.Path(folder.name))
         self.addCleanup(server.kill)
-        wait_until(socket.exists, 20, "the Redis server listens")
-        return {"storage-engine": "redis", "storage-engine-setting": ("url", f"unix://{socket}")}
+        self.assertTrue(server.try_start(), server.log())
+        return {"storage-engine": "redis", "storage-engine-setting": ("url", server.url)}
 
     def test_redis_engine_serves_and_persists_data(self):
         self.serve_and_restart(self.with_redis())

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <filesystem>
+#include <fstream>
 #include <string>
 #include <thread>
 #include <utility>
@@ -37,6 +38,7 @@ class RedisEngineTest : public testing::Test {
     std::filesystem::create_directories(options.dir);
     options.settings = std::move(settings);
     options.settings.emplace_back("url", server.url());
+    options.salvages = salvages_;
     return open_redis_engine(options);
   }
 
@@ -57,13 +59,25 @@ class RedisEngineTest : public testing::Test {
   static std::string ask(const RedisServer& server, const std::string& command) {
     redisContext* const context = ::redisConnectUnix((server.dir() + "/socket").c_str());
     auto* const reply = static_cast<redisReply*>(::redisCommand(context, command.c_str()));
-    const std::string text = reply == nullptr ? "" : std::string(reply->str, reply->len);
+    const std::string text = reply == nullptr ? ""
+                             : reply->type == REDIS_REPLY_INTEGER
+                                 ? std::to_string(reply->integer)
+                                 : std::string(reply->str, reply->len);
     ::freeReplyObject(reply);
     ::redisFree(context);
     return text;
   }
 
+  // Returns the default prefix of the engine in the directory "data".
+  std::string prefix() const {
+    std::ifstream ledger(root_ + "/data/LEDGER");
+    std::string owner;
+    ledger >> owner >> owner >> owner >> owner;
+    return "kindred:" + owner + ":";
+  }
+
   std::string root_;
+  bool salvages_ = false;
 };
 
 TEST_F(RedisEngineTest, AServerThatComesBackWithItsDataIsUsedAgain) {
@@ -145,6 +159,47 @@ TEST_F(RedisEngineTest, AServerThatWentBackToASnapshotIsRefused) {
   EXPECT_EQ(opened.engine->get("old", &value).code, StatusCode::kCorruption);
 }
 
+// A server that becomes a replica also loads older data without closing its connections.
+TEST_F(RedisEngineTest, OlderDataIsNoticedOnAnOpenConnectionAndCanBeSalvaged) {
+  for (const bool writes_first : {false, true}) {
+    const RedisServer server({"--enable-debug-command", "yes"});
+    const std::string dir = writes_first ? "written" : "read";
+    salvages_ = false;
+    OpenedEngine opened = open(server, dir);
+    ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+    ASSERT_TRUE(put(*opened.engine, "key", "old").ok());
+    ASSERT_EQ(ask(server, "SAVE"), "OK");
+    ASSERT_TRUE(put(*opened.engine, "key", "new").ok());
+    ASSERT_EQ(ask(server, "DEBUG RELOAD NOSAVE"), "OK");
+    if (writes_first) {
+      EXPECT_EQ(put(*opened.engine, "other", "value").code, StatusCode::kCorruption);
+    }
+    std::string value;
+    EXPECT_EQ(opened.engine->get("key", &value).code, StatusCode::kCorruption);
+    EXPECT_TRUE(opened.engine->close().ok());
+    EXPECT_EQ(open(server, dir).status.code, StatusCode::kCorruption);
+    salvages_ = true;
+    opened = open(server, dir);
+    ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+    EXPECT_EQ(get(*opened.engine, "key"), "old");
+  }
+}
+
+TEST_F(RedisEngineTest, ARecordThatWasDroppedIsNoticedByReadsAndScans) {
+  const RedisServer server;
+  for (const bool scans : {false, true}) {
+    const OpenedEngine opened = open(server);
+    ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+    ASSERT_TRUE(put(*opened.engine, "key", "value").ok());
+    ASSERT_EQ(ask(server, "DEL " + prefix() + "rkey"), "1");
+    std::string value;
+    const auto visit = [](std::string_view, std::string_view) { return true; };
+    const Status status =
+        scans ? opened.engine->scan("", "", visit) : opened.engine->get("key", &value);
+    EXPECT_EQ(status.code, StatusCode::kCorruption) << scans;
+  }
+}
+
 TEST_F(RedisEngineTest, AHangingServerIsGivenUpInTimeAndItsConnectionKilledBeforeTheNextIsUsed) {
   RedisServer server;
   const OpenedEngine opened = open(server, "data", {{"timeout-ms", "2000"}});
@@ -202,7 +257,7 @@ TEST_F(RedisEngineTest, AFullServerRefusesWholeBatches) {
   EXPECT_EQ(get(engine, "twin0"), "t");
 }
 
-TEST_F(RedisEngineTest, DirectoriesShareAServerButNoPrefix) {
+TEST_F(RedisEngineTest, DirectoriesShareAServerButNoKeys) {
   const RedisServer server;
   const OpenedEngine one = open(server, "one");
   const OpenedEngine two = open(server, "two");
@@ -210,10 +265,27 @@ TEST_F(RedisEngineTest, DirectoriesShareAServerButNoPrefix) {
   ASSERT_TRUE(put(*one.engine, "key", "of one").ok());
   EXPECT_EQ(get(*two.engine, "key"), "<not found>");
   const OpenedEngine three = open(server, "three", {{"prefix", "shared:"}});
-  EXPECT_TRUE(three.status.ok()) << three.status.text();
   const OpenedEngine four = open(server, "four", {{"prefix", "shared:"}});
-  EXPECT_EQ(four.status.code, StatusCode::kInvalidArgument) << four.status.text();
-  EXPECT_NE(four.status.message.find("'shared:'"), std::string::npos);
+  ASSERT_TRUE(three.status.ok() && four.status.ok()) << three.status.text() << four.status.text();
+  ASSERT_TRUE(put(*three.engine, "key", "of three").ok());
+  EXPECT_EQ(get(*four.engine, "key"), "<not found>");
+}
+
+TEST_F(RedisEngineTest, ADirectoryOfVersion1KeepsItsPrefixToItself) {
+  const RedisServer server;
+  const auto open_old = [&](const std::string& owner) {
+    std::filesystem::create_directory(root_ + "/" + owner);
+    std::ofstream(root_ + "/" + owner + "/LEDGER")
+        << "kindred-redis 1 owner " << owner << " claimed 0 acknowledged 0 client 0 run -\n";
+    return open(server, owner, {{"prefix", "shared:"}});
+  };
+  const OpenedEngine first = open_old("a");
+  ASSERT_TRUE(first.status.ok()) << first.status.text();
+  ASSERT_TRUE(put(*first.engine, "key", "value").ok());
+  EXPECT_EQ(ask(server, "GET shared:rkey"), "value");
+  const OpenedEngine second = open_old("b");
+  EXPECT_EQ(second.status.code, StatusCode::kInvalidArgument) << second.status.text();
+  EXPECT_TRUE(second.status.message.contains("'shared:'"));
 }
 
 TEST_F(RedisEngineTest, AWrongPasswordIsReportedButNotRevealed) {
