@@ -1,5 +1,6 @@
 #include "plugins/lmdb/fault_guard.h"
 
+#include <array>
 #include <csetjmp>
 #include <csignal>
 #include <mutex>
@@ -8,8 +9,7 @@ namespace kindred::plugins::lmdb {
 namespace {
 
 thread_local sigjmp_buf* volatile guard = nullptr;
-struct sigaction handler_before_sigbus = {};
-struct sigaction handler_before_sigsegv = {};
+std::array<struct sigaction, NSIG> earlier_handlers = {};  // Indexed by the signal's number.
 
 void leave_guarded_call() {
   if (guard != nullptr) {
@@ -23,7 +23,7 @@ void on_fault(int number, siginfo_t* info, void* /*context*/) {
     leave_guarded_call();
   }
   // The fault recurs on return, and then reaches the earlier handler.
-  ::sigaction(number, number == SIGBUS ? &handler_before_sigbus : &handler_before_sigsegv, nullptr);
+  ::sigaction(number, &earlier_handlers[number], nullptr);
   if (is_sent) {
     ::raise(number);
   }
@@ -34,8 +34,9 @@ void install_handlers() {
   action.sa_sigaction = on_fault;
   // The signal is not blocked in the handler, so a guard needs no system call to save the mask.
   action.sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER;
-  ::sigaction(SIGBUS, &action, &handler_before_sigbus);
-  ::sigaction(SIGSEGV, &action, &handler_before_sigsegv);
+  for (const int number : {SIGBUS, SIGSEGV, SIGFPE}) {
+    ::sigaction(number, &action, &earlier_handlers[number]);
+  }
 }
 
 }  // namespace

@@ -11,8 +11,9 @@ namespace kindred::plugins::lmdb {
 // The result of a call that was abandoned. It is neither an errno value nor one of LMDB's.
 inline constexpr int kFaulted = MDB_KEYEXIST - 1;
 
-// Returns the result of `call`, or kFaulted if it causes SIGBUS or SIGSEGV or fails an assertion
-// of LMDB. No destructors run then, so `call` must not lock anything. Calls must not be nested.
+// Returns the result of `call`, or kFaulted if it causes SIGBUS, SIGSEGV or SIGFPE, or fails an
+// assertion of LMDB. No destructors run then, so `call` must not lock anything. Calls must not be
+// nested.
 int guard_faults(const std::function<int()>& call);
 
 // The callback for mdb_env_set_assert().

@@ -85,8 +85,8 @@ class Environment {
   // Runs `body` in a write transaction, which commits only if `body` returns MDB_SUCCESS. If the
   // map is full, the transaction is aborted and `body` runs again.
   Status write(const std::function<int(MDB_txn*)>& body);
-  // Checks the structure of the whole file. The map cannot grow meanwhile.
-  Status verify();
+  // Checks the structure of the whole file, as verify_table() does. The map cannot grow meanwhile.
+  Status verify(bool reads_values);
   // Makes all earlier writes durable. Concurrent callers share one sync.
   Status sync();
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
@@ -268,7 +268,8 @@ Status Environment::open_map() {
     return status_of(error, dir_);
   }
   map_bytes_ = info.me_mapsize;  // An existing file may need a larger map than requested.
-  if (Status status = settings_.salvages ? Status() : verify(); !status.ok()) {
+  if (Status status = settings_.salvages ? Status() : verify(/*reads_values=*/false);
+      !status.ok()) {
     return status;
   }
   return write([this](MDB_txn* txn) {
@@ -278,14 +279,14 @@ Status Environment::open_map() {
   });
 }
 
-Status Environment::verify() {
-  return read([this](MDB_txn* txn) {
+Status Environment::verify(bool reads_values) {
+  return read([&](MDB_txn* txn) {
     int error = verify_free_pages(txn);
     // The table without a name lists the others.
     for (const char* name : {static_cast<const char*>(nullptr), kRecordsTable, kDummyTable}) {
       MDB_dbi table = 0;
       error = error != MDB_SUCCESS ? error : ::mdb_dbi_open(txn, name, 0, &table);
-      error = error != MDB_SUCCESS ? error : verify_table(txn, table);
+      error = error != MDB_SUCCESS ? error : verify_table(txn, table, reads_values);
     }
     return error != MDB_NOTFOUND ? error : settings_.must_exist ? MDB_CORRUPTED : MDB_SUCCESS;
   });
@@ -398,7 +399,7 @@ Status Environment::copy(const std::string& dir, const std::function<void()>& ca
   {
     const auto only_copy = exclude_copies();
     // The copy cannot be guarded against faults, because LMDB starts a thread for it.
-    if (Status status = verify(); !status.ok()) {
+    if (Status status = verify(/*reads_values=*/true); !status.ok()) {
       return status;
     }
     const std::shared_lock map_lock(gate_);
@@ -788,7 +789,7 @@ class LmdbEngine : public Engine {
     }
     *bytes = stats().disk_bytes;
     const auto no_copy = environment_->exclude_copies();
-    return environment_->verify();
+    return environment_->verify(/*reads_values=*/true);
   }
 
   Status compact(std::atomic<bool>* stop) override {

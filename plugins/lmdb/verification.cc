@@ -11,15 +11,20 @@ namespace {
 
 constexpr MDB_dbi kFreePagesTable = 0;
 constexpr std::size_t kMetaPages = 2;
+constexpr std::size_t kPageHeaderBytes = sizeof(std::size_t) + 8;
 
-int verify_entries(MDB_txn* txn, MDB_dbi table, bool (*is_valid)(const MDB_val& value)) {
+// Tells whether `value` is intact. It gets the page size if the value has pages of its own, and 0
+// if the value is in its leaf.
+using ValueCheck = bool (*)(const MDB_val& value, std::size_t page_bytes);
+
+int verify_entries(MDB_txn* txn, MDB_dbi table, ValueCheck is_valid) {
   MDB_stat stat{};
   MDB_cursor* raw = nullptr;
   int error = ::mdb_stat(txn, table, &stat);
   error = error != MDB_SUCCESS ? error : ::mdb_cursor_open(txn, table, &raw);
   const std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)> cursor(raw, ::mdb_cursor_close);
-  const auto page_of = [&stat](const MDB_val& key) {
-    return reinterpret_cast<std::uintptr_t>(key.mv_data) / stat.ms_psize;
+  const auto page_of = [&stat](const MDB_val& bytes) {
+    return reinterpret_cast<std::uintptr_t>(bytes.mv_data) / stat.ms_psize;
   };
   const auto is_found = [&](MDB_val key) {
     MDB_val value{};
@@ -32,7 +37,8 @@ int verify_entries(MDB_txn* txn, MDB_dbi table, bool (*is_valid)(const MDB_val& 
       break;
     }
     if (key.mv_size == 0 || (count++ != 0 && ::mdb_cmp(txn, table, &previous, &key) >= 0) ||
-        !is_valid(value)) {
+        !is_valid(value,
+                  value.mv_size == 0 || page_of(value) == page_of(key) ? 0 : stat.ms_psize)) {
       return MDB_CORRUPTED;
     }
     // Reading in order does not use the keys in the branch pages. Searches for the first and the
@@ -46,7 +52,7 @@ int verify_entries(MDB_txn* txn, MDB_dbi table, bool (*is_valid)(const MDB_val& 
 }
 
 // A list is a count, followed by that many page numbers.
-bool is_page_list(const MDB_val& list) {
+bool is_page_list(const MDB_val& list, std::size_t /*page_bytes*/) {
   const auto number = [&list](std::size_t index) {
     return read_native<std::size_t>(static_cast<const char*>(list.mv_data) + index * sizeof index);
   };
@@ -58,10 +64,25 @@ bool is_page_list(const MDB_val& list) {
   return is_valid;
 }
 
+// A large value follows a page header that ends with the number of its pages. Reading a page that
+// is missing or unreadable raises SIGBUS.
+bool has_all_pages(const MDB_val& value, std::size_t page_bytes) {
+  if (page_bytes == 0) {
+    return true;
+  }
+  const char* const bytes = static_cast<const char*>(value.mv_data);
+  const std::size_t pages = read_native<std::uint32_t>(bytes - sizeof(std::uint32_t));
+  for (std::size_t page = 0; page < pages; ++page) {
+    [[maybe_unused]] const volatile char read = bytes[page * page_bytes];
+  }
+  return pages * page_bytes >= kPageHeaderBytes + value.mv_size;
+}
+
 }  // namespace
 
-int verify_table(MDB_txn* txn, MDB_dbi table) {
-  return verify_entries(txn, table, [](const MDB_val&) { return true; });
+int verify_table(MDB_txn* txn, MDB_dbi table, bool reads_values) {
+  const ValueCheck accept = [](const MDB_val&, std::size_t) { return true; };
+  return verify_entries(txn, table, reads_values ? has_all_pages : accept);
 }
 
 int verify_free_pages(MDB_txn* txn) {

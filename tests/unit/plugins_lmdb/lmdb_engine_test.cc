@@ -1,6 +1,7 @@
 // Tests LMDB-specific behaviour: map growth, the size limit, settings and corruption.
 #include "plugins/lmdb/lmdb_engine.h"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "plugins/api/engine.h"
+#include "plugins/api/files.h"
 
 namespace kindred::plugins::lmdb {
 namespace {
@@ -171,6 +173,42 @@ TEST_F(LmdbEngineTest, AFileOfAnotherKindIsCorruption) {
   const OpenedEngine opened = open({});
   EXPECT_EQ(opened.status.code, StatusCode::kCorruption) << opened.status.text();
   EXPECT_NE(opened.status.message.find(dir_), std::string::npos);
+}
+
+TEST_F(LmdbEngineTest, APageSizeOfZeroIsCorruption) {
+  ASSERT_TRUE(open({}).status.ok());
+  constexpr int kPageSizeOffset = 40;
+  std::fstream(dir_ + "/data.mdb").seekp(kPageSizeOffset) << std::string(4, '\0') << std::flush;
+  EXPECT_EQ(open({}).status.code, StatusCode::kCorruption);
+}
+
+TEST_F(LmdbEngineTest, DamagedPagesOfALargeValueFailACheckpointAndAScrub) {
+  const OpenedEngine opened = open({});
+  ASSERT_TRUE(opened.status.ok()) << opened.status.text();
+  Engine& engine = *opened.engine;
+  // The tree then fits into freed pages, so the value's pages end the file.
+  for (int number = 0; number < 10; ++number) {
+    ASSERT_TRUE(put(&engine, "small", std::to_string(number)).ok());
+  }
+  const std::string value(1 << 20, 'v');
+  ASSERT_TRUE(put(&engine, "large", value).ok());
+  ASSERT_TRUE(engine.checkpoint(dir_ + "/intact").ok());
+  const auto expect_corruption = [&] {
+    std::uint64_t number = 0;
+    std::uint64_t bytes = 0;
+    EXPECT_EQ(engine.verify_file(0, 1, &number, &bytes).code, StatusCode::kCorruption);
+    EXPECT_EQ(engine.checkpoint(dir_ + "/damaged").code, StatusCode::kCorruption);
+  };
+  const std::string path = dir_ + "/data.mdb";
+  std::string content;
+  ASSERT_TRUE(read_stored_file(path, &content).ok());
+  const std::size_t header = content.find(value) - 16;
+  ASSERT_EQ(write_all_at(File(path, O_WRONLY), std::string(16, '\0'), header), 0);
+  expect_corruption();
+  std::filesystem::resize_file(path, header);
+  std::string small;
+  ASSERT_TRUE(engine.get("small", &small).ok());
+  expect_corruption();
 }
 
 TEST_F(LmdbEngineTest, MalformedSettingsAreNamed) {
