@@ -116,7 +116,14 @@ int sync_parent(const std::string& path) {
 }
 
 int make_synced_directory(const std::string& dir, unsigned mode) {
-  return ::mkdir(dir.c_str(), mode) == 0 ? sync_parent(dir) : errno == EEXIST ? 0 : errno;
+  if (::mkdir(dir.c_str(), mode) != 0) {
+    return errno == EEXIST ? 0 : errno;
+  }
+  const int error = sync_parent(dir);
+  if (error != 0) {
+    ::rmdir(dir.c_str());  // Otherwise the next call would take it for durable.
+  }
+  return error;
 }
 
 int replace_synced(const std::string& path, std::string_view content, unsigned mode,

@@ -76,7 +76,6 @@ Status SyncedFiles::load() {
   for (std::size_t at = 0; at + kEntryBytes <= value->size(); at += kEntryBytes) {
     entries_[number(at)] = {number(at + 8), number(at + 16)};
   }
-  is_saved_ = true;
   return Status();
 }
 

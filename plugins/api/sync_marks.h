@@ -16,6 +16,10 @@
 
 namespace kindred::plugins {
 
+// The names of the default engine's two lists of synced files.
+inline constexpr char kListOfWriteLogs[] = "/WRITE-LOGS";
+inline constexpr char kListOfRocksdbFiles[] = "/SYNCED";
+
 // A small value at the start of a file that is overwritten in place. It has two slots, and the one
 // that the last sync made durable is never written, so a power failure leaves at least that one.
 // Not thread-safe.
@@ -55,7 +59,8 @@ class SyncedFiles {
   // The list starts empty, and replaces any file at `path` when it is first saved.
   explicit SyncedFiles(std::string path) : path_(std::move(path)) {}
 
-  // Reads the list of the previous run. Returns kCorruption if it is missing or damaged.
+  // Reads the list of the previous run. Returns kCorruption if it is missing or damaged. That run
+  // may have been killed before it synced the list, so the list does not count as saved.
   Status load();
   Entries entries() const;
 

@@ -84,7 +84,7 @@ class BufferedEngine final : public Engine {
                  std::uint64_t cache_bytes, std::string uncached_prefix)
       : engine_(std::move(engine)),
         dir_(dir + "/write-log"),
-        listed_logs_(dir + "/WRITE-LOGS"),
+        listed_logs_(dir + kListOfWriteLogs),
         buffer_bytes_(buffer_bytes),
         can_try_get_(engine_->capabilities().try_get),
         uncached_prefix_(std::move(uncached_prefix)),
@@ -93,7 +93,8 @@ class BufferedEngine final : public Engine {
 
   ~BufferedEngine() override { static_cast<void>(close()); }
 
-  // Replays the logs left by the previous run and starts the flush thread.
+  // Replays the logs left by the previous run and starts the flush thread. A salvage only reads, so
+  // that the next start finds the damage again if it is interrupted.
   Status recover(const OpenOptions& options) {
     std::vector<std::string> paths;
     Status status = list_logs(dir_, &paths);
@@ -114,6 +115,10 @@ class BufferedEngine final : public Engine {
             [&found](const WriteBatch& batch) { found->table->apply(batch); });
       }
       last_number_ = std::max(last_number_, log_number(path));
+    }
+    if (options.salvages) {
+      open_ = std::move(found);
+      return status;
     }
     if (status.ok() && !paths.empty()) {
       found->recovered_sync = sync_logs(paths);
@@ -501,7 +506,7 @@ Status BufferedEngine::sync_all() {
       return status;
     }
   }
-  // The list must exist from the first sync on. See OpenOptions::is_established.
+  // After the first sync, the node treats a missing list as damage (OpenOptions::is_established).
   const Status listed = listed_logs_.save();
   return listed.ok() ? engine_->apply(WriteBatch(), Durability::kGroup) : listed;
 }
@@ -585,13 +590,14 @@ Status BufferedEngine::flush_generation(const Generation& generation) {
   return status.ok() ? discard_logs(generation) : status;
 }
 
+// The oldest log goes first. Without the newer ones, its replay would restore older values.
 Status BufferedEngine::discard_logs(const Generation& generation) {
+  Status status;
   for (const std::string& path : generation.paths) {
-    if (Status status = listed_logs_.remove(log_number(path)); !status.ok()) {
-      return status;
-    }
+    status = status.ok() ? listed_logs_.remove(log_number(path)) : status;
+    status = status.ok() ? remove_log(path) : status;
   }
-  return remove_logs(generation.paths);
+  return status;
 }
 
 // Scans the engine and merges in the two write buffers: the active one and the one being flushed.

@@ -125,13 +125,9 @@ Status sync_directory(const std::string& path) {
 
 }  // namespace
 
-Status remove_logs(const std::vector<std::string>& paths) {
-  for (const std::string& path : paths) {
-    if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-      return log_status("remove", path, errno);
-    }
-  }
-  return paths.empty() ? Status() : sync_directory(paths.front());
+Status remove_log(const std::string& path) {
+  return ::unlink(path.c_str()) == 0 || errno == ENOENT ? sync_directory(path)
+                                                        : log_status("remove", path, errno);
 }
 
 Status sync_logs(const std::vector<std::string>& paths) {

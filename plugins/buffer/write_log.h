@@ -73,8 +73,8 @@ struct ReadLogOptions {
 Status read_log(const std::string& path, const ReadLogOptions& options,
                 const std::function<void(const WriteBatch& batch)>& replay);
 
-// Removes the files durably. Missing files are ignored.
-Status remove_logs(const std::vector<std::string>& paths);
+// Removes the file durably. A missing file is not an error.
+Status remove_log(const std::string& path);
 // Syncs log files left by a previous run. Missing files are ignored.
 Status sync_logs(const std::vector<std::string>& paths);
 // Lists the log files in `dir`, oldest first. A missing directory is treated as empty.

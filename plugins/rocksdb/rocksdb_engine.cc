@@ -42,6 +42,9 @@ std::string_view to_view(const rocksdb::Slice& slice) {
 }
 
 StatusCode error_code_of(const rocksdb::Status& status) {
+  if (status.IsPathNotFound()) {
+    return StatusCode::kCorruption;  // A file of the database is missing.
+  }
   if (status.IsNotFound()) {
     return StatusCode::kNotFound;
   }
@@ -295,10 +298,7 @@ class RocksdbEngine : public Engine {
   // A scan cannot do this, because it takes blocks from the cache and skips overwritten data.
   Status verify_file(std::uint32_t share, std::uint32_t shares, std::uint64_t* number,
                      std::uint64_t* bytes) override {
-    std::vector<rocksdb::LiveFileMetaData> files;
-    if (const std::shared_lock lock(gate_); db_ != nullptr) {
-      db_->GetLiveFilesMetaData(&files);
-    }
+    std::vector<rocksdb::LiveFileMetaData> files = live_files();
     std::erase_if(files, [&](const auto& file) {
       return file.file_number <= *number || file.file_number % shares != share;
     });
@@ -317,8 +317,10 @@ class RocksdbEngine : public Engine {
       status = verify_table(path, options_.env, /*is_direct=*/false);
     }
     // A compaction may have deleted the file meanwhile.
-    return status.ok() || options_.env->FileExists(path).IsNotFound() ? Status()
-                                                                      : to_status(status);
+    const auto file_number = &rocksdb::LiveFileMetaData::file_number;
+    return status.ok() || !std::ranges::contains(live_files(), *number, file_number)
+               ? Status()
+               : to_status(status);
   }
 
   // This does not use change(). Reopening can lose unlogged writes, so a write must fail first.
@@ -380,6 +382,14 @@ class RocksdbEngine : public Engine {
                   "rocksdb: the database could not be reopened after a write error");
   }
 
+  std::vector<rocksdb::LiveFileMetaData> live_files() {
+    std::vector<rocksdb::LiveFileMetaData> files;
+    if (const std::shared_lock lock(gate_); db_ != nullptr) {
+      db_->GetLiveFilesMetaData(&files);
+    }
+    return files;
+  }
+
   // Runs a write, first reopening the database if an earlier write failed. RocksDB rejects all
   // writes after a failure, and its automatic recovery handles few errors and needs more free space
   // than a small disk has.
@@ -417,7 +427,12 @@ class RocksdbEngine : public Engine {
       db_.reset();
     }
     rocksdb::DB* raw = nullptr;
-    const rocksdb::Status status = rocksdb::DB::Open(options_, dir_, &raw);
+    // RocksDB's recovery would silently stop at damage in a log.
+    Status status = files_->verify();
+    if (status.code == StatusCode::kCorruption) {
+      return status;
+    }
+    status = status.ok() ? to_status(rocksdb::DB::Open(options_, dir_, &raw)) : status;
     if (status.ok()) {
       db_.reset(raw);
       needs_reopen_.store(false, std::memory_order_relaxed);
@@ -426,7 +441,7 @@ class RocksdbEngine : public Engine {
     if (rocksdb::DB::OpenForReadOnly(options_, dir_, &raw).ok()) {
       db_.reset(raw);
     }
-    return to_status(status);
+    return status;
   }
 
   // Returns whether further writes could take the space that compactions need.
@@ -582,7 +597,10 @@ OpenedEngine open_rocksdb_engine(const OpenOptions& options) {
     return {std::move(status), nullptr};
   }
   rocksdb::DB* raw = nullptr;
-  status = to_status(rocksdb::DB::Open(database_options, options.dir, &raw));
+  // A salvage leaves the damaged files as they are.
+  status =
+      to_status(options.salvages ? rocksdb::DB::OpenForReadOnly(database_options, options.dir, &raw)
+                                 : rocksdb::DB::Open(database_options, options.dir, &raw));
   // On a full or read-only disk, open the database read-only. Writes resume when the disk recovers.
   const bool needs_reopen =
       (status.code == StatusCode::kNoSpace || status.code == StatusCode::kReadOnly) &&

@@ -258,13 +258,18 @@ Status verify_prefix(const std::string& path, const SyncedFiles::Entry& entry) {
 
 DatabaseFiles::DatabaseFiles(const std::string& dir)
     : dir_(dir),
-      synced_(dir + "/SYNCED"),
+      synced_(dir + kListOfRocksdbFiles),
       environment_(rocksdb::NewCompositeEnv(std::make_shared<DatabaseFileSystem>(dir, synced_))) {}
 
 Status DatabaseFiles::recover() {
-  Status status = synced_.load();
+  const Status status = synced_.load();
+  return status.ok() ? verify() : status;
+}
+
+Status DatabaseFiles::verify() {
+  Status status;
   std::error_code unknown;
-  if (status.ok() && !std::filesystem::exists(dir_ + "/CURRENT", unknown) && !unknown) {
+  if (!std::filesystem::exists(dir_ + "/CURRENT", unknown) && !unknown) {
     return Status(StatusCode::kCorruption, "rocksdb: '" + dir_ + "/CURRENT' is missing");
   }
   for (const auto& [number, entry] : synced_.entries()) {

@@ -17,10 +17,13 @@ class DatabaseFiles {
  public:
   explicit DatabaseFiles(const std::string& dir);
 
-  // Returns kCorruption unless all that the previous run synced is intact. Otherwise it removes the
-  // unsynced end of the manifest, which RocksDB would take for corruption if it were torn.
+  // Reads the previous run's list of synced files, and calls verify().
   Status recover();
-  // Returns whether recover() has succeeded. Any damage in a log is then in its unsynced end.
+  // Returns kCorruption unless all synced bytes are intact. Otherwise it removes the unsynced end
+  // of the manifest, which RocksDB would take for corruption if it were torn. The database must be
+  // closed.
+  Status verify();
+  // Returns whether verify() has succeeded. Any damage in a log is then in its unsynced end.
   bool is_verified() const { return is_verified_; }
   rocksdb::Env* environment() const { return environment_.get(); }
 

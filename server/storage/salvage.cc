@@ -37,12 +37,14 @@ class EngineCopier final : public pages::PageReader {
  public:
   EngineCopier(plugins::Engine& from, plugins::Engine& to) : from_(from), to_(to) {}
 
-  Result<Salvage> copy_everything() {
+  Result<Salvage> copy_everything(bool keeps_round_marks) {
     for (uint32_t slot = 0; slot < kSlotCount; ++slot) {
       KINDRED_TRY(copy(record::partition_range(slot, kSlotCount)));
     }
     KINDRED_TRY(copy(record::kind_range(record::StoredKind::kHint)));
-    KINDRED_TRY(copy(record::kind_range(record::StoredKind::kRoundMark)));
+    if (keeps_round_marks) {
+      KINDRED_TRY(copy(record::kind_range(record::StoredKind::kRoundMark)));
+    }
     KINDRED_TRY(copy(record::kind_range(record::StoredKind::kLogRecord)));
     write();
     KINDRED_TRY(written_);
@@ -122,13 +124,20 @@ class EngineCopier final : public pages::PageReader {
 Result<Salvage> copy_readable(const plugins::EngineFactory& factory, plugins::OpenOptions source,
                               plugins::Engine& to) {
   source.host_layout = kHostLayout;
-  source.salvages = true;
   // Bypass Registry::open(), because the ENGINE identity file may itself be corrupt.
-  const plugins::OpenedEngine from = factory.open(source);
+  plugins::OpenedEngine from = factory.open(source);
+  // An engine that does not open normally may have lost a deletion, but kept later writes. Its
+  // round marks would then vouch for the deleted value. Without them, the replicas erase their
+  // older keys.
+  const bool keeps_round_marks = from.status.ok();
+  if (!from.status.ok()) {
+    source.salvages = true;
+    from = factory.open(source);
+  }
   if (!from.status.ok()) {
     return Salvage{.ranges_lost = 1};
   }
-  Result<Salvage> salvage = EngineCopier(*from.engine, to).copy_everything();
+  Result<Salvage> salvage = EngineCopier(*from.engine, to).copy_everything(keeps_round_marks);
   // Ignore errors from closing the source, which is already known to be corrupt.
   static_cast<void>(from.engine->close());
   return salvage;

@@ -11,6 +11,7 @@ from disks_test import DisksTest, client_of, in_batches, info, sets
 from endure.log_damage import HEADER_BYTES, logs_of, synced_bytes
 from harness.cluster import ctl_program
 from harness.disk import ShimmedDisk
+from harness.redis_backend import RedisBackend
 from harness.wait import wait_until
 
 SETTING = "storage-engine-setting"
@@ -35,6 +36,10 @@ class LostDataTest(DisksTest):
         wanted = {f"{prefix}{number}": random.randbytes(size) for number in range(count)}
         self.assertEqual(set(in_batches(node, [("SET", *item) for item in wanted.items()])), {True})
         return wanted
+
+    def ctl(self, command):
+        return subprocess.run([ctl_program(), "-p", str(self.cluster.ports[0]), command], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
 
     def wait_until_repaired(self, node, wanted):
         """The node may restart meanwhile, to salvage its files."""
@@ -83,6 +88,12 @@ class LostFilesTest(LostDataTest):
     def test_a_write_log_that_ends_with_zeros(self):
         self.check(lambda node: zero_end(logs_of(node)[-1], 8192))
 
+    def test_a_removed_write_log_and_boot_file(self):
+        def remove(node):
+            (node.data / "boot").unlink()
+            logs_of(node)[-1].unlink()
+        self.check(remove)
+
     def test_an_emptied_log_of_rocksdb(self):
         self.check(lambda node: os.truncate(largest(node, "data-rocksdb/*.log"), 0), {SETTING: ("buffer-bytes", 0)})
 
@@ -117,8 +128,112 @@ class LostFilesTest(LostDataTest):
         wait_until(lambda: "Damaged files" in victim.log() or not victim.alive(), 60, "the node notices")
         self.wait_until_repaired(victim, wanted)
 
+    def test_a_table_that_is_removed_while_the_node_runs(self):
+        victim = self.make(3, {"ring-partitions": 16})[0]
+        self.cluster.start()
+        wanted = self.write(victim, 200)
+        self.assertEqual(self.ctl("compact").returncode, 0)
+        largest(victim, "data-rocksdb/*.sst").unlink()
+        self.ctl("repair")  # It ends, but may fail because the node restarts.
+        wait_until(lambda: "Damaged files" in victim.log(), 30, "the node notices")
+        self.wait_until_repaired(victim, wanted)
+
+    def test_a_hole_in_a_write_log_does_not_revive_a_deleted_key(self):
+        """The hole covers a deletion and the removal of its tombstone, but not the next round mark."""
+        victim = self.make(3, {"tombstone-grace-ms": 0, "anti-entropy-interval-ms": 100, "ring-partitions": 16})[0]
+        self.cluster.start()
+        client = client_of(victim)
+        values = {"{tag}first": b"1", "{tag}second": b"2", "{tag}kept": b"3"}
+        client.mset(values)
+        self.assertEqual(self.ctl("compact").returncode, 0)  # The values are now in RocksDB.
+        ends = []
+        for count, key in enumerate(("{tag}first", "{tag}second"), 1):
+            client.delete(key)
+            wait_until(lambda count=count: all(info(node, "everything")["reaped_keys"] == count
+                                               for node in self.cluster.nodes), 60, "the tombstone is removed")
+            client.execute_command("DPUT", f"{{tag}}synced{count}", "", "v", "W", 3)
+            ends.append(synced_bytes(logs_of(victim)[-1].read_bytes()))
+        victim.kill()
+        overwrite(logs_of(victim)[-1], HEADER_BYTES, ends[0] - HEADER_BYTES)
+        self.cluster.start()
+        self.wait_until_repaired(victim, {"{tag}kept": b"3"})
+        self.assertEqual(client_of(victim).execute_command("DGET", "{tag}first", "LOCAL")[1], [])
+
+
+class OnlyReplicaTest(LostDataTest):
+    def setUp(self):
+        self.node, = self.make(1)
+        self.cluster.start()
+        self.wanted = self.write(self.node, 100)
+        self.node.kill()
+
+    def assert_refuses_to_start(self, why):
+        self.node.start()
+        self.assertEqual(self.node.wait_for_exit(), 1)
+        self.assertIn(why, self.node.log())
+
+    def test_a_removed_engine_directory(self):
+        shutil.rmtree(self.node.data / "data-rocksdb")
+        self.assert_refuses_to_start("data-rocksdb' is missing")
+        self.node.start(["--salvage-only-copies", "yes"])
+        self.node.wait_ready()
+
+    def test_a_removed_identity_file(self):
+        aside = (self.node.data / "node").rename(self.node.folder / "aside")
+        self.assert_refuses_to_start("the node's identity file, is missing")
+        aside.rename(self.node.data / "node")
+        self.cluster.start()
+        self.assert_values(self.node, self.wanted)
+
+    def test_a_salvage_leaves_the_damaged_files_as_they_are(self):
+        def files(folder):
+            return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*")
+                    if path.is_file() and path.name != "LOG"}
+        zero_end(logs_of(self.node)[-1], 100)
+        zero_end(largest(self.node, "data-rocksdb/MANIFEST-*"), 10)
+        before = files(self.node.data / "data-rocksdb")
+        self.node.start(["--salvage-only-copies", "yes"])
+        self.node.wait_ready()
+        self.assertEqual(files(next(self.node.data.glob("*.damaged-*"))), before)
+
 
 class PowerFailureTest(LostDataTest):
+    def make_with_redis(self, size):
+        """The nodes share one server, and a prefix."""
+        nodes = self.make(size, {"storage-engine": "redis", SETTING: ("prefix", "shared:")})
+        backend = RedisBackend(nodes[0].folder / "redis")
+        self.addCleanup(backend.kill)
+        self.assertTrue(backend.try_start(), backend.log())
+        for node in nodes:
+            node.command += ["--" + SETTING, "url", backend.url]
+        return nodes, backend
+
+    def test_all_nodes_keep_the_snapshot_from_which_their_redis_restarts(self):
+        nodes, backend = self.make_with_redis(3)
+        self.cluster.start()
+        wanted = self.write(nodes[0], 100)
+        for node in nodes:
+            self.wait_equal(node, wanted, 30)
+        backend.client().save()
+        for node in nodes:
+            self.wait_equal(node, self.write(node, 1, node.name), 30)
+        self.cluster.kill()
+        backend.kill()
+        self.assertTrue(backend.try_start(), backend.log())
+        self.cluster.start()
+        for node in nodes:
+            self.assertIn("Damaged files", node.log())
+            self.wait_until_repaired(node, wanted)
+        self.assert_values(nodes[0], wanted)
+
+    def test_a_clean_shutdown_syncs_the_ledger_of_the_redis_engine(self):
+        (node,), _ = self.make_with_redis(1)
+        disk = ShimmedDisk(node)
+        self.cluster.start()
+        self.write(node, 1)
+        self.assertEqual(node.stop(), 0)
+        self.assertFalse(disk.has_unsynced_bytes(node.data / "data-redis/LEDGER", 0, 1))
+
     def test_zeros_at_the_end_of_unsynced_files_are_not_damage(self):
         node, = self.make(1, {SETTING: ("buffer-bytes", 0)})
         disk = ShimmedDisk(node)
@@ -155,10 +270,6 @@ class DiskErrorTest(LostDataTest):
         self.cluster.start()
         return node, disk
 
-    def ctl(self, command):
-        return subprocess.run([ctl_program(), "-p", str(self.cluster.ports[0]), command], text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
-
     def test_a_write_error_that_is_reported_only_once_fails_the_write(self):
         node, disk = self.start_with_shim(1)
         old, new = random.randbytes(1_100_000), random.randbytes(1_100_000)
@@ -169,6 +280,17 @@ class DiskErrorTest(LostDataTest):
         self.assertEqual(node.stop(), 0)
         self.cluster.start()
         self.assertEqual(client_of(node).get("large"), old)
+
+    def test_damage_to_the_log_is_noticed_when_rocksdb_is_reopened_after_a_failed_write(self):
+        node, disk = self.start_with_shim(1, {SETTING: ("buffer-bytes", 0)})
+        self.assertEqual(node.stop(), 0)
+        self.cluster.start()
+        self.write(node, 100)
+        disk.turn("failing")
+        self.assertFalse(sets(node, "refused", "v"))
+        overwrite(largest(node, "data-rocksdb/*.log"), 1000, 100)
+        disk.turn("sound")
+        node.wait_for_log("is damaged or cut short", 30)
 
     def start_with_tables(self, size):
         node, disk = self.start_with_shim(size, {"ring-partitions": 16})

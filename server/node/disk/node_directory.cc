@@ -115,11 +115,14 @@ Result<membership::NodeRecord> NodeDirectory::read_node_record() const {
     case peer::NodeRecordBytes::kDamaged:
       break;
   }
-  return make_error(
-      "'" + path +
-      "', the node's identity file, is damaged: move the whole directory away and start "
-      "with an empty one to bootstrap from the other members; if there are none, restore "
-      "the file 'node' from the last backup or save (see \"Damaged\" in docs/disks.md)");
+  return make_error(lost_identity_text("damaged"));
+}
+
+std::string NodeDirectory::lost_identity_text(const std::string& how) const {
+  return "'" + path_of(kNodeRecordFile) + "', the node's identity file, is " + how +
+         ": move the whole directory away and start with an empty one to bootstrap from the other "
+         "members; if there are none, restore the file 'node' from the last backup or save (see "
+         "\"Damaged\" in docs/disks.md)";
 }
 
 Result<NodeFiles> NodeDirectory::read_node_files() const {

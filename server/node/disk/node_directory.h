@@ -45,6 +45,8 @@ class NodeDirectory {
   Result<std::optional<std::string>> read(const std::string& name) const;
   /// Reads the node record and the boot file. An error is one line that includes a remedy.
   Result<NodeFiles> read_node_files() const;
+  /// Returns the error for a node record that is `how`, such as "missing".
+  std::string lost_identity_text(const std::string& how) const;
   /// Replaces a file and waits until it is durable. Any thread may call this, but not concurrently
   /// for the same file.
   Result<> write(const std::string& name, std::string_view content) const {

@@ -5,6 +5,7 @@
 
 #include "plugins/api/files.h"
 #include "plugins/api/identity.h"
+#include "plugins/api/sync_marks.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
@@ -35,6 +36,31 @@ std::string machine_boot_id() {
 bool are_all_keys_replicated(const membership::ClusterConfig* cluster_config) {
   return cluster_config != nullptr && cluster_config->ring.list_length() > 1 &&
          std::ranges::count(cluster_config->keyspaces, 1, &Keyspace::replicas) == 0;
+}
+
+/// Returns whether all of the engine's files must exist in `dir` (OpenOptions::is_established).
+bool is_established(const std::string& dir, const sync::BootSituation& situation, bool is_member) {
+  if (!storage::is_present(dir)) {
+    return false;
+  }
+  if (situation.has_record) {
+    return situation.before.has_sync_marks && situation.before.engine == situation.engine;
+  }
+  // The boot file is lost, or this is a checkpoint. RocksDB's checkpoints have no sync marks.
+  const bool is_rocksdb_checkpoint = storage::is_present(dir + "/CURRENT") &&
+                                     storage::is_present(dir + "/" + plugins::kIdentityFile) &&
+                                     !storage::is_present(dir + plugins::kListOfWriteLogs) &&
+                                     !storage::is_present(dir + plugins::kListOfRocksdbFiles);
+  return is_member && !is_rocksdb_checkpoint;
+}
+
+bool has_records(plugins::Engine& engine) {
+  bool is_empty = true;
+  const auto visit = [&is_empty](std::string_view, std::string_view) {
+    is_empty = false;
+    return false;
+  };
+  return !engine.scan("", "", visit).ok() || !is_empty;
 }
 
 /// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
@@ -132,13 +158,27 @@ Result<> StorageLifecycle::open(
     options.settings = config::engine_settings(*config_);
     options.on_progress = on_progress;
     options.keep_value = keep_large_value;
-    options.is_established = situation.has_record && situation.before.has_sync_marks &&
-                             situation.before.engine == situation.engine &&
-                             storage::is_present(options.dir);
+    KINDRED_TRY(storage::finish_salvage(options.dir));
+    if (factory != nullptr && factory->capabilities.persistent && situation.has_record &&
+        situation.before.engine == situation.engine && storage::is_missing(options.dir)) {
+      const std::string loss = "The data directory '" + options.dir + "' is missing";
+      if (const Result<> allowed = check_may_salvage(loaded_record_.cluster_config.get());
+          !allowed) {
+        return make_error(loss + "; " + allowed.error());
+      }
+      log_.warning(loss + "; starting without its data");
+    }
+    options.is_established =
+        is_established(options.dir, situation, loaded_record_.cluster_config != nullptr);
     situation.engine_had_data &= storage::is_present(options.dir + "/" + plugins::kIdentityFile);
     if (const Result<> engine = open_engine(options); !engine) {
       return make_error("storage engine '" + engine_name() + "': " + engine.error());
     }
+  }
+  // A new node could form a cluster that serves this data without passwords, flushed keys included.
+  if ((situation.has_record || situation.engine_had_data) &&
+      storage::is_missing(directory_->path_of(kNodeRecordFile)) && has_records(*engines_.front())) {
+    return make_error(directory_->lost_identity_text("missing"));
   }
   engine_capabilities_ = engines_.front()->capabilities();
   situation.engine_persistent = engine_capabilities_.persistent;
@@ -222,7 +262,6 @@ Result<> StorageLifecycle::check_may_salvage(
 }
 
 Result<> StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
-  KINDRED_TRY(storage::finish_salvage(options.dir));
   plugins::OpenedEngine opened;
   if (!inherited_.salvages) {
     opened = storage::open_current_layout(registry_, engine_name(), options);

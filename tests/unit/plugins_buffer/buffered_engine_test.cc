@@ -9,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "plugins/api/sync_marks.h"
+#include "plugins/buffer/write_log.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "tests/decorators/fault_engine.h"
 
@@ -95,6 +97,24 @@ TEST_F(BufferedEngineTest, UnflushedWritesSurviveARestart) {
   EXPECT_EQ(logs(), 0U);
   open();
   EXPECT_EQ(get("a"), "2");
+}
+
+TEST_F(BufferedEngineTest, ALogStaysListedUntilAllOlderOnesAreRemoved) {
+  refuse();
+  ASSERT_TRUE(put("a", std::string(5000, '1')).ok());
+  ASSERT_TRUE(put("a", "2").ok());
+  engine_.reset();
+  ASSERT_EQ(logs(), 2U);
+  options_.is_established = true;
+  open();
+  const std::string oldest = log_path(options_.dir + "/write-log", 1);
+  std::filesystem::remove(oldest);
+  std::filesystem::create_directory(oldest);  // unlink() fails for a directory.
+  plan_->clear();
+  EXPECT_FALSE(engine_->close().ok());
+  SyncedFiles listed(options_.dir + kListOfWriteLogs);
+  ASSERT_TRUE(listed.load().ok());
+  EXPECT_TRUE(listed.entries().contains(2));
 }
 
 TEST_F(BufferedEngineTest, RefusesWhileItsEngineDoesAndLosesNothing) {

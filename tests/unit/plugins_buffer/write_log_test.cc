@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -157,6 +158,27 @@ TEST_F(WriteLogTest, DamageToOneSlotOfAListOfFilesDoesNotBringBackAnOlderList) {
     ASSERT_TRUE(read.load().ok());
     EXPECT_TRUE(read.entries() == written.entries()) << slot;
   }
+}
+
+TEST_F(WriteLogTest, AListOfFilesFromAnEarlierRunIsSavedBeforeAFileIsDeleted) {
+  ASSERT_TRUE(SyncedFiles(path_).set(1, {}).ok());
+  SyncedFiles list(path_);
+  ASSERT_TRUE(list.load().ok());
+  std::filesystem::remove(path_);  // A power failure could undo an unsynced write in this way.
+  ASSERT_TRUE(list.remove(2).ok());
+  EXPECT_TRUE(SyncedFiles(path_).load().ok());
+}
+
+TEST_F(WriteLogTest, ADirectoryThatCouldNotBeSyncedIsNotKept) {
+  const std::string dir = path_ + ".directory";
+  rlimit usual{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &usual), 0);
+  const rlimit none{0, usual.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &none), 0);
+  const int error = make_synced_directory(dir, 0700);
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &usual), 0);
+  EXPECT_EQ(error, EMFILE);
+  EXPECT_FALSE(std::filesystem::exists(dir));
 }
 
 TEST_F(WriteLogTest, AnEmptyLogIsDamagedOnlyIfItWasSynced) {
