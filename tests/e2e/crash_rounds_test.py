@@ -4,7 +4,7 @@ import collections
 import unittest
 from unittest import mock
 
-from endure.crashes import play
+from endure.crashes import FAULTS_OF_ENGINE, play
 from endure.ledger import String, ask
 from endure.log_damage import logs_of
 from harness.cluster import Cluster
@@ -52,6 +52,11 @@ class CrashRoundsTest(unittest.TestCase):
 
     def test_a_truncated_log(self):
         self.check(1, "cut", buffer_bytes=LARGE_BUFFER)
+
+    def test_damaged_files_with_each_engine(self):
+        for engine in FAULTS_OF_ENGINE:
+            with self.subTest(engine=engine):
+                self.check(1, "files", engine=engine)
 
     def test_a_write_spanning_two_logs_survives_a_power_failure(self):
         """The elements of the hash fill the buffer, and its head goes into the next log."""

@@ -19,13 +19,19 @@ from endure.log_damage import DAMAGES, damage, damage_files, logs_of  # noqa: E4
 from harness.cluster import Cluster  # noqa: E402
 from harness.disk import ShimmedDisk  # noqa: E402
 from harness.process import ServerFailed  # noqa: E402
+from harness.redis_backend import RedisBackend  # noqa: E402
 from harness.wait import wait_for_time, wait_until  # noqa: E402
 
 # The relative frequency of each fault.
 FAULT_WEIGHTS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, "files": 6,
                  **dict.fromkeys(DAMAGES, 1)}
-# The shim cannot restore the earlier contents of the pages that LMDB overwrites.
-FAULTS_OF_ENGINE = {"rocksdb": tuple(FAULT_WEIGHTS), "lmdb": ("kill-one", "kill-all", "files")}
+# The shim cannot restore the pages that LMDB overwrites, and `redis` promises nothing after a power failure. With
+# `memory`, a write survives only if at most one node crashes.
+FAULTS_OF_ENGINE = {"rocksdb": tuple(FAULT_WEIGHTS), "lmdb": ("kill-one", "kill-all", "files"),
+                    "redis": ("kill-one", "kill-all", "files"), "memory": ("kill-one", "files")}
+# Redis writes each batch to its file before it replies. Frequent rewrites put a part of the data into the base file.
+REDIS_OPTIONS = ("--appendonly", "yes", "--appendfsync", "no", "--auto-aof-rewrite-min-size", "1mb")
+SCRIPT = "return 1"
 BUFFER_BYTES = (4096, 16384, 65536, 64 << 20)
 # Anti-entropy is off, because it would repair a loss before the test could detect it.
 DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16, "anti-entropy-interval-ms": 0}
@@ -33,11 +39,12 @@ WRITE_QUORUM = 2
 TIMEOUT_S = 60
 GUARANTEES = {
     "runs": "nodes start, accept writes and never exit unexpectedly",
-    "copies": "after each start, two replicas hold every acknowledged write (one if a node has reported damage)",
+    "copies": "after each start, two replicas hold every acknowledged write (one while a node repairs itself)",
     "reads": "reads and increments show what was acknowledged, from the start on",
     "repair": "repair makes all replicas equal and keeps acknowledged writes",
     "agree": "the engine alone, after an orderly stop, holds what engine and log showed together",
     "sound": "no replica holds a value that was never written, and no crash is mistaken for corruption",
+    "libraries": "all nodes return to the latest function library and keep a loaded script",
     "reported": "a node names the log that was damaged",
 }
 Finding = collections.namedtuple("Finding", "guarantee fault text")
@@ -52,14 +59,18 @@ class Crashes:
         self.cluster = Cluster(3, {**DIRECTIVES, "durability": durability, "storage-engine": engine})
         self._nodes = self.cluster.nodes
         self._disks = {node: ShimmedDisk(node) for node in self._nodes}
-        self._ledger = None
-        self._fault = self._damaged_log = self._how_damaged = None
+        self._backends = {node: RedisBackend(node.folder / "redis", REDIS_OPTIONS)
+                          for node in self._nodes if engine == "redis"}
+        self._ledger = self._script = None
+        self._fault = self._damaged_log = self._how_damaged = self._lost_identity = None
         self._findings = []
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
+        for backend in self._backends.values():
+            backend.kill()
         self.cluster.destroy()
 
     def round(self, number, faults):
@@ -72,6 +83,9 @@ class Crashes:
                 self._start(self._nodes)
                 self._ledger = Ledger()
                 self._ledger.fill(self._nodes[0], random.Random(self._seed))
+                self._script, = ask(self._nodes[0], ("SCRIPT", "LOAD", SCRIPT))
+                wait_until(lambda: all((node.data / "scripts").exists() for node in self._nodes), TIMEOUT_S,
+                           "all nodes have saved the script")
             self._play(f"{self._seed}:{number}")
         except (ServerFailed, TimeoutError, redis.RedisError) as error:
             self._find("runs", [f"{type(error).__name__}: {error}"])
@@ -79,18 +93,23 @@ class Crashes:
         return self._findings
 
     def _play(self, name):
-        victims = self._chance.sample(self._nodes, 1 if self._fault.endswith("-one") else 3)
+        victims = self._chance.sample(self._nodes, 1 if self._fault.endswith("-one") or self._engine == "memory" else 3)
+        self._load_library(name)
+        earlier_lines = {line for node in self._nodes for line in node.log().splitlines()}
         self._crash_under_load(victims, [random.Random(f"{name}:{writer}") for writer in range(WRITERS)])
         damaged = self._damage(victims, random.Random(f"{name}:damage"))
         if self._chance.random() < 0.2 and not damaged:
             self._crash_while_starting(victims)
         self._start(victims)
-        self._check_replicas(damaged)
+        self._check_replicas(damaged, victims[0] if self._engine == "memory" else damaged, earlier_lines)
         if self._fault == "files":
             self._repair()  # Damage that the node finds only now makes it restart.
         watched = damaged or victims[0]
         self._check_reads(watched)
-        self._check_engine_alone(watched, self._check_repair())
+        self._check_libraries(name)
+        copies = self._check_repair()
+        if self._engine != "memory":
+            self._check_engine_alone(watched, copies)
         for node in self._nodes:
             for quarantined in node.data.glob("*.damaged-*"):
                 shutil.rmtree(quarantined)
@@ -100,6 +119,11 @@ class Crashes:
             more = f" (and {len(cases) - 1} more)" if len(cases) > 1 else ""
             cause = f"; after {self._how_damaged}" if self._how_damaged else ""
             self._findings.append(Finding(guarantee, self._fault, cases[0] + more + cause))
+
+    def _load_library(self, name):
+        library = f"#!lua name=round\nredis.register_function('round', function() return '{name}' end)"
+        wait_until(lambda: ask(self._nodes[0], ("FUNCTION", "LOAD", "REPLACE", library)) == [b"round"], TIMEOUT_S,
+                   "a library is loaded")
 
     # ---- faults ----
 
@@ -112,13 +136,35 @@ class Crashes:
                     setting, "read-cache-bytes", str(choose((0, 128 << 20)))]
         if self._fault == "files" and choose((True, False)):
             settings += [setting, "file-value-bytes", "2000"]
-        node.start([*(settings if self._engine == "rocksdb" else ()), "--workers", str(choose((1, 1, 2)))])
+        settings = settings if self._engine == "rocksdb" else []
+        if backend := self._backends.get(node):
+            settings = [setting, "url", backend.url]
+            if not backend.alive():
+                backend.start_despite_damage()
+        node.start([*settings, "--workers", str(choose((1, 1, 2)))])
+
+    def _wait_ready(self, node):
+        """A node without a valid identity file may refuse to start. It then gets an empty directory, as the manual
+        says.
+        """
+        has_lost_identity = node is self._lost_identity
+        if has_lost_identity:
+            self._lost_identity = None
+        try:
+            node.wait_ready(TIMEOUT_S)
+        except ServerFailed:
+            if not has_lost_identity or node.wait_for_exit() != 1:
+                raise
+            self._tally["directories replaced"] += 1
+            shutil.rmtree(node.data)
+            self._launch(node)
+            node.wait_ready(TIMEOUT_S)
 
     def _start(self, nodes):
         for node in nodes:
             self._launch(node)
         for node in nodes:
-            node.wait_ready(TIMEOUT_S)
+            self._wait_ready(node)
         self._despite_restarts(self.cluster.settle)
 
     def _despite_restarts(self, action):
@@ -139,6 +185,8 @@ class Crashes:
             node.pause()  # Pausing first makes all nodes stop at the same moment.
         for node in nodes:
             node.kill()
+            if node in self._backends and (self._fault == "files" or self._chance.random() < 0.5):
+                self._backends[node].kill()
 
     def _cut_power(self, nodes):
         """Discards unsynced data, including any that survived a kill in an earlier round."""
@@ -177,8 +225,13 @@ class Crashes:
     def _damage(self, nodes, chance):
         """Damages the first node that has the files for the fault, and returns that node."""
         if self._fault == "files":
-            self._how_damaged = damage_files(nodes[0], self._engine, chance)
-            return nodes[0]
+            node = nodes[0]
+            directories = [node.data, *([self._backends[node].append_only_files] if self._backends else ())]
+            done = damage_files(node.folder, directories, chance)
+            self._tally.update(f"times {kind}" for kind in done)
+            self._how_damaged = ", ".join(done.values())
+            self._lost_identity = node if "data/node" in done else None
+            return node
         if self._fault not in DAMAGES:
             return None
         for node in nodes:
@@ -199,11 +252,11 @@ class Crashes:
         return (f"{cell.name} is {', '.join(map(abbreviate, found))}, "
                 f"and should be {' or '.join(sorted(map(abbreviate, cell.may_hold)))}")
 
-    def _check_replicas(self, damaged):
-        """Checks the replicas before read repair can change them."""
-        has_noticed = self._has_noticed_damage(damaged)  # A bootstrap may end during the reads.
+    def _check_replicas(self, damaged, incomplete, earlier_lines):
+        """Checks the replicas before read repair can change them. The node `incomplete` may have lost data."""
+        has_noticed = self._has_noticed_damage(incomplete)  # A bootstrap may end during the reads.
         copies = list(zip(self._ledger.cells, self._despite_restarts(self._local_values)))
-        has_noticed = has_noticed or self._has_noticed_damage(damaged)
+        has_noticed = has_noticed or self._has_noticed_damage(incomplete)
         self._tally["damage noticed at once"] += has_noticed
         self._find("copies", [self._case(cell, *held) for cell, held in copies
                               if sum(each in cell.may_hold for each in held) < WRITE_QUORUM - has_noticed])
@@ -211,7 +264,7 @@ class Crashes:
                              if any((value,) not in cell.ever_sent
                                     for each in held if isinstance(each, tuple) for value in each)])
         self._find("sound", [f"{node.name}: {line}" for node in self._nodes if node is not damaged
-                             for line in node.log().splitlines() if "damaged" in line.lower()])
+                             for line in node.log().splitlines() if "damaged" in line.lower() and line not in earlier_lines])
         if self._fault in DAMAGES and self._damaged_log not in damaged.log():
             self._find("reported", [f"{damaged.name} did not report {self._damaged_log}"])
 
@@ -219,7 +272,16 @@ class Crashes:
         if node is None:
             return False
         figures = self._despite_restarts(lambda: redis.Redis(port=node.port, socket_timeout=TIMEOUT_S).info("everything"))
-        return figures["checksum_failures_disk"] + figures["filling_copies"] > 0 or "damaged" in node.log().lower()
+        return figures["checksum_failures_disk"] + figures["filling_copies"] > 0 or "Damaged files" in node.log()
+
+    def _check_libraries(self, name):
+        def are_current():
+            return all(ask(node, ("FCALL", "round", 0), ("EVALSHA", self._script, 0)) == [name.encode(), 1]
+                       for node in self._nodes)
+        try:
+            wait_until(are_current, TIMEOUT_S, "all nodes have the library and the script")
+        except TimeoutError as error:
+            self._find("libraries", [str(error)])
 
     def _check_reads(self, node):
         found = self._ledger.read(node)

@@ -2,6 +2,7 @@
 beyond its mark is indistinguishable from a crash, and is excluded (docs/design/storage.md).
 """
 
+import re
 import struct
 
 from harness.disk import SECTOR_BYTES
@@ -47,14 +48,15 @@ def damage(node, kind, chance):
     return None
 
 
-def damage_files(node, engine, chance):
-    """Removes, empties, cuts or partly zeroes up to three of the engine's files and the boot file. Returns what it did."""
-    paths = [node.data / "boot", *sorted((node.data / f"data-{engine}").rglob("*"))]
+def damage_files(folder, directories, chance):
+    """Removes, empties, cuts or partly zeroes up to three files in the directories, which are below `folder`. Returns
+    what it did to each kind of file. A kind is a path with N in place of its numbers.
+    """
     by_kind = {}  # Otherwise the many table and value files would crowd out the others.
-    for path in paths:
+    for path in sorted(path for directory in directories for path in directory.rglob("*")):
         if path.is_file() and path.stat().st_size:
-            by_kind.setdefault((path.parent, path.name.strip("0123456789")), []).append(path)
-    done = []
+            by_kind.setdefault(re.sub(r"\d+", "N", str(path.relative_to(folder))), []).append(path)
+    done = {}
     for kind in chance.sample(list(by_kind), min(len(by_kind), chance.randint(1, 3))):
         path, how = chance.choice(by_kind[kind]), chance.choice(("remove", "empty", "cut", "zero", "zero-end"))
         content = bytearray(path.read_bytes())
@@ -67,5 +69,5 @@ def damage_files(node, engine, chance):
         path.unlink()  # A checkpoint may share the file.
         if how != "remove":
             path.write_bytes(content)
-        done.append(f"{how} {path.relative_to(node.data)} at byte {place}")
-    return ", ".join(done)
+        done[kind] = f"{how} {path.relative_to(folder)} at byte {place}"
+    return done
