@@ -185,16 +185,15 @@ class OnlyReplicaTest(LostDataTest):
         self.cluster.start()
         self.assert_values(self.node, self.wanted)
 
-    def test_a_salvage_leaves_the_damaged_files_as_they_are(self):
-        def files(folder):
-            return {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*")
-                    if path.is_file() and path.name != "LOG"}
-        zero_end(logs_of(self.node)[-1], 100)
-        zero_end(largest(self.node, "data-rocksdb/MANIFEST-*"), 10)
-        before = files(self.node.data / "data-rocksdb")
+    def test_a_salvage_reads_a_damaged_write_log_and_keeps_it(self):
+        log = logs_of(self.node)[-1]
+        overwrite(log, HEADER_BYTES, 10)
+        damaged = log.read_bytes()
         self.node.start(["--salvage-only-copies", "yes"])
         self.node.wait_ready()
-        self.assertEqual(files(next(self.node.data.glob("*.damaged-*"))), before)
+        self.assertRegex(self.node.log(), "Kept [1-9]")
+        kept = self.node.data.glob("*.damaged-*/write-log/*.log")
+        self.assertEqual([path.read_bytes() == damaged for path in kept], [True])
 
 
 class PowerFailureTest(LostDataTest):

@@ -264,7 +264,8 @@ class Crashes:
                              if any((value,) not in cell.ever_sent
                                     for each in held if isinstance(each, tuple) for value in each)])
         self._find("sound", [f"{node.name}: {line}" for node in self._nodes if node is not damaged
-                             for line in node.log().splitlines() if "damaged" in line.lower() and line not in earlier_lines])
+                             for line in node.log().splitlines()
+                             if "damaged" in line.lower() and line not in earlier_lines])
         if self._fault in DAMAGES and self._damaged_log not in damaged.log():
             self._find("reported", [f"{damaged.name} did not report {self._damaged_log}"])
 
