@@ -224,6 +224,8 @@
   X(readmission_keeps_epochs, "replicas do not reject a replaced data directory")                  \
   X(replaced_directory_continues, "a replaced directory installs its successor's configuration")   \
   X(replaced_majority_admitted, "a majority of a partition is replaced without the operator")      \
+  X(seedless_node_admits, "a node without seeds admits members")                                   \
+  X(seedless_member_starts, "a member of several starts without seeds")                            \
   X(truncated_before_applied, "an entry is dropped before a majority has applied it")              \
   X(recovering_replica_votes, "a replica that lost data counts towards a majority")                \
   X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \
