@@ -293,7 +293,7 @@ void Node::confirm_users() {
     // The caller may be a step of Membership, which must not be entered again.
     run_on_main([this] {
       state_.knows_users = true;
-      users_.warn_if_requirepass_is_overridden();
+      users_.reconcile_requirepass();
       membership_.replicas_changed();
     });
   });

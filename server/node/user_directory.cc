@@ -7,6 +7,7 @@
 #include "replication/membership/consensus/paxos.h"
 #include "server/config/secrets.h"
 #include "server/io/text_file.h"
+#include "server/node/disk/node_directory.h"
 #include "server/storage/files.h"
 
 namespace kindred::node {
@@ -70,6 +71,12 @@ Result<> UserDirectory::load() {
   return load_local_users(*config_, users.get());
 }
 
+void UserDirectory::start(const membership::ClusterConfig* saved) {
+  users_ = effective_users(saved);
+  saved_history_ = storage::read_file(config_->dir + "/" + kPasswordsFile).value_or("");
+  history_ = PasswordHistory(saved_history_, config_->requirepass.value);
+}
+
 std::shared_ptr<const access::Users> UserDirectory::effective_users(
     const membership::ClusterConfig* cluster_config) const {
   if (cluster_config == nullptr || cluster_config->users.empty()) {
@@ -107,6 +114,22 @@ void UserDirectory::refresh(access::Replacement why) {
   ports_.publish_users(users_, why == access::Replacement::kEdit && acl_loads_ > 0
                                    ? access::Replacement::kLoad
                                    : why);
+  remember_passwords();
+}
+
+void UserDirectory::remember_passwords() {
+  history_.add(users_->default_user());
+  if (!shares_requirepass() || history_.text() == saved_history_ ||
+      !tasks_.has_background_thread()) {
+    return;
+  }
+  saved_history_ = history_.text();
+  tasks_.run_in_background(
+      [this, path = config_->dir + "/" + kPasswordsFile, text = saved_history_] {
+        if (const Result<> written = storage::replace_file(path, text); !written) {
+          tasks_.run_on_main([this, written] { log_.warning(written.error()); });
+        }
+      });
 }
 
 Result<> UserDirectory::commit(const access::Users& users, std::span<const std::string> names,
@@ -231,15 +254,29 @@ Result<> UserDirectory::commit_requirepass(const std::string& password,
                 next);
 }
 
-void UserDirectory::warn_if_requirepass_is_overridden() const {
+void UserDirectory::reconcile_requirepass() {
   const std::string& password = config_->requirepass.value;
   const access::User& user = users_->default_user();
-  if (!password.empty() && is_default_user_committed(ports_.cluster_config().get()) &&
-      (user.needs_no_password() || !user.accepts_password(password))) {
-    log_.warning(
+  if (password.empty() || !is_default_user_committed(newest_config().get()) ||
+      (!user.needs_no_password() && user.accepts_password(password))) {
+    return;
+  }
+  if (!history_.is_edited()) {
+    return log_.warning(
         "Ignoring requirepass, because the default user was changed for the whole cluster while it "
         "ran; change the password with CONFIG SET requirepass or ACL SETUSER default");
   }
+  ports_.edit_cluster_config(
+      [this, password](membership::ClusterConfig* next) {
+        return commit_requirepass(password, next);
+      },
+      [this](const Result<uint64_t>& epoch) {
+        epoch ? log_.notice("The new requirepass is now the password of the whole cluster")
+              : log_.warning(
+                    "The old password still applies. Use CONFIG SET requirepass, or restart this "
+                    "node when a majority is up: " +
+                    epoch.error());
+      });
 }
 
 }  // namespace kindred::node

@@ -9,6 +9,7 @@
 #include "server/access/users.h"
 #include "server/config/config.h"
 #include "server/log/log.h"
+#include "server/node/password_history.h"
 #include "server/node/task_runner.h"
 
 namespace kindred::node {
@@ -49,7 +50,7 @@ class UserDirectory {
   /// Reads the local users.
   Result<> load();
   /// Sets the initial users from the cluster configuration saved on disk, which may be null.
-  void start(const membership::ClusterConfig* saved) { users_ = effective_users(saved); }
+  void start(const membership::ClusterConfig* saved);
   /// Returns the users in effect, or null before start().
   const std::shared_ptr<const access::Users>& current() const { return users_; }
 
@@ -70,7 +71,9 @@ class UserDirectory {
   void apply_requirepass();
   /// Gives the default user of `next` only this password.
   Result<> commit_requirepass(const std::string& password, membership::ClusterConfig* next) const;
-  void warn_if_requirepass_is_overridden() const;
+  /// Call this once the node knows the cluster's users. If they override `requirepass`, it makes
+  /// that the cluster's password if it was edited since the last run, and otherwise logs a warning.
+  void reconcile_requirepass();
   /// Implements ACL SETUSER, DELUSER, LOAD and SAVE.
   void execute(const access::UserChange& change, const Done& answer);
 
@@ -82,6 +85,7 @@ class UserDirectory {
   Result<> commit(const access::Users& users, std::span<const std::string> names,
                   membership::ClusterConfig* next) const;
   void finish(const Result<uint64_t>& epoch, uint64_t count, const Done& answer);
+  void remember_passwords();
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
 
@@ -94,6 +98,8 @@ class UserDirectory {
   /// The users in effect: `local_users_` with the cluster-wide user definitions applied on top.
   std::shared_ptr<const access::Users> users_;
   std::shared_ptr<const membership::ClusterConfig> committed_;
+  PasswordHistory history_;
+  std::string saved_history_;
   uint32_t acl_loads_ = 0;  // The number of ACL LOAD commands in progress.
 };
 

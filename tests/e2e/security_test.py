@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import resource
+import shutil
 import socket
 import tempfile
 import threading
@@ -174,19 +175,54 @@ class ChangeOfRightsTest(unittest.TestCase):
         self.check_password("two", "one", None)
 
         file = third.folder / "password"
-        file.write_text("stale")
+        file.write_text("one")
         third.stop()
         third.set_option("requirepass-file", file)
         third.start()
         third.wait_ready()
         self.assertIn("Ignoring requirepass", third.log())
         third.reload()
-        self.check_password("two", "stale")
+        self.check_password("two", "one")
         file.write_text("three")
         third.reload()
         self.check_password("three", "two")
         connect(first, password="three").config_set("requirepass", "")
         self.check_password(None)
+
+    def test_an_edited_password_replaces_one_that_was_set_at_run_time(self):
+        first, second, third = self.cluster.nodes
+
+        def restart(node, *password):
+            node.stop()
+            node.set_option("requirepass", *password)
+            node.start()
+            node.wait_ready()
+
+        self.admin.config_set("requirepass", "one")
+        restart(first, "two")
+        first.wait_for_log("now the password of the whole cluster", 30)
+        wait_until(lambda: all(redis_cli(node.port, "AUTH", "two") == "OK" for node in (second, third)), 30,
+                   "the other nodes have the password")
+        self.check_password("two", "one")
+
+        # Neither the unchanged file, nor a removed directive, nor a new or damaged node brings one back.
+        admin = connect(first, password="two")
+        for number in range(110):
+            admin.config_set("requirepass", f"rotated {number}")
+        admin.config_set("requirepass", "three")
+        restart(first, "two")
+        restart(first)
+        second.stop()
+        (second.data / "password-history").write_text("0" * 64 + " damaged")
+        third.stop()
+        shutil.rmtree(third.data)
+        for node in (second, third):
+            node.set_option("requirepass", "unknown")
+            node.start()
+        for node in (second, third):
+            node.wait_ready()
+            self.assertIn("Ignoring requirepass", node.log())
+        self.check_password("three", "two", "unknown", None)
 
     def test_a_restarted_node_learns_the_users_before_it_serves(self):
         node = self.cluster.nodes[2]

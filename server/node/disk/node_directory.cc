@@ -21,7 +21,8 @@ constexpr char kLockFile[] = "lock";
 /// Returns whether an entry of the data directory belongs to the server.
 bool is_own_entry(const std::filesystem::path& path) {
   constexpr std::string_view kFiles[] = {kBackupHistoryFile, kBootFile,       kLibrariesFile,
-                                         kLockFile,          kNodeRecordFile, kScriptsFile};
+                                         kLockFile,          kNodeRecordFile, kPasswordsFile,
+                                         kScriptsFile};
   constexpr std::string_view kDirectories[] = {kBackupStagingDirectory, kBackupsDirectory,
                                                kSavesDirectory};
   const std::string name = path.filename();

@@ -18,6 +18,7 @@ using backup::kNodeRecordFile;
 using backup::kScriptsFile;
 inline constexpr char kBootFile[] = "boot";  // boot_record.h defines the format.
 inline constexpr char kBackupHistoryFile[] = "last-backup";
+inline constexpr char kPasswordsFile[] = "password-history";  // See PasswordHistory.
 inline constexpr char kBackupsDirectory[] = "backups";
 /// Checkpoints are made inside the data directory, where the engines can use hard links.
 inline constexpr char kBackupStagingDirectory[] = "backup-staging";
