@@ -399,7 +399,8 @@ class ClusterSecretTest(unittest.TestCase):
             names = [line for line in members.splitlines() if line.startswith("node-")]
             now = redis_cli(cluster.ports[0], "RING", "MEMBERS").splitlines()
             self.assertEqual([line for line in now if line.startswith("node-")], names)
-            self.assertLess(cluster.nodes[0].log().count("cluster-secret"), 4, "the error is logged once")
+            errors = [line for line in cluster.nodes[0].log().splitlines() if "cluster-secret" in line]
+            self.assertLessEqual(len(errors), 2, "each of the two errors is logged once")
             for node in cluster.nodes:
                 self.assertNotIn(SECRET["cluster-secret"], node.log())
             self.assertNotIn(SECRET["cluster-secret"], redis_cli(cluster.ports[0], "CONFIG", "GET", "*"))
