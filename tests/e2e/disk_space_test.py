@@ -100,9 +100,14 @@ class DiskSpaceTest(unittest.TestCase):
         return [client.info("persistence")["storage_status"] for client in self.clients]
 
     def wait_for_room(self):
-        wait_until(lambda: set(self.statuses()) == {"ok"} and
-                   all(send(client, [("SET", "k", "v")], False) == [True] for client in self.clients),
-                   90, "all disks have room")
+        try:
+            wait_until(lambda: set(self.statuses()) == {"ok"} and
+                       all(send(client, [("SET", "k", "v")], False) == [True] for client in self.clients),
+                       90, "all disks have room")
+        except TimeoutError as error:
+            for node in self.cluster.nodes:
+                error.add_note(f"{node.name} uses {used_mib(node)} MB:\n{node.log()[-2500:]}")
+            raise
 
     def check(self, keys):
         found = send(self.clients[-1], [("GET", key) for key in keys])

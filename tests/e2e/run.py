@@ -24,6 +24,8 @@ CORE_FILES = {f"{name}_test.py" for name in """
     workers""".split()}
 # These files need all processors and run alone. A node that gets no processor time cannot be told from a hung one.
 EXCLUSIVE_FILES = {"large_transactions_test.py"}
+# These files take minutes, and start early so that the run does not end with one of them alone.
+LONG_FILES = {"stored_data_test.py"}
 
 
 class Result(unittest.TextTestResult):
@@ -69,7 +71,7 @@ def run_in_parallel(patterns, jobs, group):
     pool = concurrent.futures.ThreadPoolExecutor(jobs)
     try:
         futures = {}
-        for name in sorted(names, key=lambda name: name not in EXCLUSIVE_FILES):
+        for name in sorted(names, key=lambda name: (name not in EXCLUSIVE_FILES, name not in LONG_FILES)):
             futures[pool.submit(run, name)] = name
             if name in EXCLUSIVE_FILES:
                 concurrent.futures.wait(futures)
