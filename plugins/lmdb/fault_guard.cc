@@ -4,12 +4,18 @@
 #include <csetjmp>
 #include <csignal>
 #include <mutex>
+#include <utility>
 
 namespace kindred::plugins::lmdb {
 namespace {
 
 thread_local sigjmp_buf* volatile guard = nullptr;
+thread_local MDB_cursor* open_cursor = nullptr;
 std::array<struct sigaction, NSIG> earlier_handlers = {};  // Indexed by the signal's number.
+
+void close_cursor() {
+  ::mdb_cursor_close(std::exchange(open_cursor, nullptr));
+}
 
 void leave_guarded_call() {
   if (guard != nullptr) {
@@ -47,12 +53,21 @@ int guard_faults(const std::function<int()>& call) {
   sigjmp_buf start;
   if (sigsetjmp(start, 0) != 0) {
     guard = nullptr;
+    close_cursor();
     return kFaulted;
   }
   guard = &start;
   const int result = call();
   guard = nullptr;
   return result;
+}
+
+Cursor::Cursor(MDB_txn* txn, MDB_dbi table) : error_(::mdb_cursor_open(txn, table, &cursor_)) {
+  open_cursor = cursor_;
+}
+
+Cursor::~Cursor() {
+  close_cursor();
 }
 
 void on_failed_assertion(MDB_env* /*env*/, const char* /*message*/) {

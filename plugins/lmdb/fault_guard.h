@@ -16,6 +16,23 @@ inline constexpr int kFaulted = MDB_KEYEXIST - 1;
 // nested.
 int guard_faults(const std::function<int()>& call);
 
+// A cursor that is also closed if guard_faults() abandons the call. A thread has one at a time.
+class Cursor {
+ public:
+  Cursor(MDB_txn* txn, MDB_dbi table);
+  ~Cursor();
+  Cursor(const Cursor&) = delete;
+  Cursor& operator=(const Cursor&) = delete;
+
+  // The result of opening the cursor.
+  int error() const { return error_; }
+  MDB_cursor* get() const { return cursor_; }
+
+ private:
+  MDB_cursor* cursor_ = nullptr;
+  int error_;
+};
+
 // The callback for mdb_env_set_assert().
 void on_failed_assertion(MDB_env* env, const char* message);
 

@@ -58,8 +58,6 @@ class Gate {
   std::shared_mutex inside_;
 };
 
-using Cursor = std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)>;
-
 struct EnvironmentSettings {
   std::uint64_t map_bytes = 0;      // The initial size of the memory map.
   std::uint64_t map_bytes_max = 0;  // The maximum file size.
@@ -450,11 +448,10 @@ int find_free_pages(MDB_txn* txn, std::size_t end_id, std::size_t first,
   const auto number = [](const MDB_val& list, std::size_t index) {
     return read_native<std::size_t>(static_cast<const char*>(list.mv_data) + index * sizeof index);
   };
-  MDB_cursor* raw = nullptr;
-  int error = ::mdb_cursor_open(txn, 0, &raw);
-  const Cursor cursor(raw, ::mdb_cursor_close);
+  const Cursor cursor(txn, 0);
+  int error = cursor.error();
   for (MDB_val id{}, pages{}; error == MDB_SUCCESS;) {
-    error = ::mdb_cursor_get(raw, &id, &pages, MDB_NEXT);
+    error = ::mdb_cursor_get(cursor.get(), &id, &pages, MDB_NEXT);
     const std::size_t count = error == MDB_SUCCESS && number(id, 0) < end_id ? number(pages, 0) : 0;
     for (std::size_t i = 1; i <= count && number(pages, i) >= first; ++i) {
       if (const std::size_t offset = number(pages, i) - first; offset < is_free->size()) {
@@ -674,9 +671,8 @@ bool read_bucket(const Range& range, std::string_view head, const std::vector<Lo
 }
 
 int read_page(MDB_txn* txn, MDB_dbi records, const Range& range, Page* page) {
-  MDB_cursor* raw = nullptr;
-  int error = ::mdb_cursor_open(txn, records, &raw);
-  const Cursor cursor(raw, ::mdb_cursor_close);
+  const Cursor cursor(txn, records);
+  int error = cursor.error();
   if (error != MDB_SUCCESS) {
     return error;
   }

@@ -2,9 +2,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 
 #include "plugins/api/files.h"
+#include "plugins/lmdb/fault_guard.h"
 
 namespace kindred::plugins::lmdb {
 namespace {
@@ -19,10 +19,9 @@ using ValueCheck = bool (*)(const MDB_val& value, std::size_t page_bytes);
 
 int verify_entries(MDB_txn* txn, MDB_dbi table, ValueCheck is_valid) {
   MDB_stat stat{};
-  MDB_cursor* raw = nullptr;
   int error = ::mdb_stat(txn, table, &stat);
-  error = error != MDB_SUCCESS ? error : ::mdb_cursor_open(txn, table, &raw);
-  const std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)> cursor(raw, ::mdb_cursor_close);
+  const Cursor cursor(txn, table);
+  error = error != MDB_SUCCESS ? error : cursor.error();
   const auto page_of = [&stat](const MDB_val& bytes) {
     return reinterpret_cast<std::uintptr_t>(bytes.mv_data) / stat.ms_psize;
   };
@@ -32,7 +31,7 @@ int verify_entries(MDB_txn* txn, MDB_dbi table, ValueCheck is_valid) {
   };
   std::size_t count = 0;
   for (MDB_val key{}, value{}, previous{}; error == MDB_SUCCESS; previous = key) {
-    error = ::mdb_cursor_get(raw, &key, &value, MDB_NEXT);
+    error = ::mdb_cursor_get(cursor.get(), &key, &value, MDB_NEXT);
     if (error != MDB_SUCCESS) {
       break;
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include <atomic>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -179,7 +180,9 @@ TEST_F(LmdbEngineTest, APageSizeOfZeroIsCorruption) {
   ASSERT_TRUE(open({}).status.ok());
   constexpr int kPageSizeOffset = 40;
   std::fstream(dir_ + "/data.mdb").seekp(kPageSizeOffset) << std::string(4, '\0') << std::flush;
-  EXPECT_EQ(open({}).status.code, StatusCode::kCorruption);
+  // The abandoned mdb_env_open() cannot free a file name, so this runs in a process of its own.
+  EXPECT_EXIT(std::_Exit(static_cast<int>(open({}).status.code)),
+              testing::ExitedWithCode(static_cast<int>(StatusCode::kCorruption)), "");
 }
 
 TEST_F(LmdbEngineTest, DamagedPagesOfALargeValueFailACheckpointAndAScrub) {
