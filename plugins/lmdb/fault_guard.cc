@@ -23,9 +23,12 @@ void leave_guarded_call() {
   }
 }
 
-void on_fault(int number, siginfo_t* info, void* /*context*/) {
+void on_fault(int number, siginfo_t* info, void* context) {
   const bool is_sent = info->si_code <= 0;
   if (!is_sent) {
+    // The jump does not restore the signal mask, because saving it would cost each guard a system
+    // call.
+    ::pthread_sigmask(SIG_SETMASK, &static_cast<ucontext_t*>(context)->uc_sigmask, nullptr);
     leave_guarded_call();
   }
   // The fault recurs on return, and then reaches the earlier handler.
@@ -38,8 +41,7 @@ void on_fault(int number, siginfo_t* info, void* /*context*/) {
 void install_handlers() {
   struct sigaction action = {};
   action.sa_sigaction = on_fault;
-  // The signal is not blocked in the handler, so a guard needs no system call to save the mask.
-  action.sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER;
+  action.sa_flags = SA_SIGINFO | SA_ONSTACK;
   for (const int number : {SIGBUS, SIGSEGV, SIGFPE}) {
     ::sigaction(number, &action, &earlier_handlers[number]);
   }
