@@ -483,7 +483,7 @@ Status RedisEngine::scan_index(std::string_view index, std::string_view begin, s
       const Reply& value = values[0].elements[i];
       bytes += value.text.size();
       if (value.kind != Reply::Kind::kText) {
-        // The key was deleted after the index was read, or is lost, which scan() reports.
+        // Either the key was just deleted, or the server has lost it. scan() reports a loss.
         if (Status absent = confirm_absence(keys[0].elements[i].text);
             !absent.ok() && !has_lost_keys_) {
           return absent;

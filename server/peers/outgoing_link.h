@@ -109,7 +109,7 @@ class OutgoingLink final : public io::TcpHandler {
   void append(std::string_view frame);
   void on_connect_timeout();
   void fail_authentication(std::string_view why);
-  /// Like fail_authentication(), for a cause that only a change of settings removes.
+  /// Fails because the peer's TLS settings or secret differ. Status reports then show the reason.
   void fail_for_mismatch(std::string_view why);
   /// Handles a connection failure. A healthy peer also closes the link if it receives a corrupt
   /// frame, so an established link is first reconnected immediately. It is reported as down only if

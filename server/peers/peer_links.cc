@@ -74,7 +74,7 @@ class IncomingLink final : public io::TcpHandler {
   bool authenticate(const peer::Frame& frame);
   bool handle_frame(const peer::Frame& frame);
   void reject(std::string_view why);
-  /// Like reject(), for a cause that only a change of settings removes.
+  /// Rejects a peer whose TLS settings or secret differ, and keeps the reason for status reports.
   void reject_for_mismatch(std::string_view why);
   void close();
 

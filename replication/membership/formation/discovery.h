@@ -96,7 +96,7 @@ class Discovery {
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);
   void finish(std::shared_ptr<const ClusterConfig> config, LocalTime now);
-  /// Stops the node if its cluster has other members although would_form_alone() holds.
+  /// Stops the node if it is one of several members but has no other node as a seed.
   void require_seeds();
 
   LocalMember& self_;

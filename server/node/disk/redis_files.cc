@@ -32,7 +32,8 @@ Result<> check_no_redis_runs_in(const std::string& dir) {
   return {};
 }
 
-/// The name matches neither `dump.rdb*` nor `*.rdb`. `kindred-ctl import` looks for it.
+/// Returns an unused name of the form `old-NAME.N`, which `kindred-ctl import` knows. Backup jobs
+/// that copy `dump.rdb*` or `*.rdb` do not match it.
 storage::Path free_name_for(const storage::Path& path) {
   storage::Path aside;
   for (unsigned number = 1; aside.empty() || storage::is_present(aside); ++number) {

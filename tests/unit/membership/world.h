@@ -59,7 +59,7 @@ class World {
   /// Sets the nodes that this node's seed name resolves to. With none, the lookup fails.
   void resolve(std::size_t node, const std::vector<std::size_t>& listed);
   void start(std::size_t node);
-  /// Lets the node form a cluster alone, and then gives it a seed name so that it admits others.
+  /// Starts a cluster of one, and gives it a DNS name as a seed so that other nodes can join.
   void start_growable(std::size_t node);
   /// The process dies: unsynced writes may or may not reach the disk, the others' links break.
   void crash(std::size_t node);

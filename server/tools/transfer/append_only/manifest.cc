@@ -162,7 +162,7 @@ Result<std::vector<InputFile>> open_inputs(const std::string& named) {
   for (const Path& part : *paths) {
     Result<InputFile> file = InputFile::open(part);
     KINDRED_TRY(file);
-    // Redis leaves files of commands empty, but never a snapshot.
+    // An empty AOF increment is normal, but an RDB base file always has a header.
     if (*manifest && file->size() == 0 && part.extension() == ".rdb") {
       return make_error(part.string() + " is damaged: it is empty");
     }

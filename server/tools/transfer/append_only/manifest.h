@@ -11,7 +11,7 @@ namespace kindred::transfer {
 /// Opens the files that hold the data of `named`, in the order in which Redis loads them. For an
 /// append-only directory or its manifest, these are the base file and the increments that are not
 /// empty. Any other path is one file, which is refused if it is only a part of such a directory.
-/// Files that a node has renamed are also found under their old names.
+/// If a node has renamed NAME to old-NAME.N at startup, NAME still leads to it.
 Result<std::vector<InputFile>> open_inputs(const std::string& named);
 
 }  // namespace kindred::transfer
