@@ -88,7 +88,11 @@ void fields(auto& io, Of<Replicate> auto& message) {
   bool is_hint = hint_for != 0;
   bool is_delta = message.delta.is_set();
   bool is_relayed = message.route != nullptr;
-  io.flags(message.is_repair, is_hint, is_delta, is_relayed);
+  bool is_direct = !message.direct.is_zero();
+  io.flags(message.is_repair, is_hint, is_delta, is_relayed, is_direct);
+  if (is_direct) {
+    io(message.direct);
+  }
   if (is_relayed) {
     pointee_field(io, message.route);
   }
@@ -113,7 +117,6 @@ void fields(auto& io, Of<ReplicateAck> auto& message) {
   io.choice(message.status, AckStatus::kUnclean);
   io.choice(message.durability, Durability::kSynced);
   io.varint(message.round, message.term);
-  io.flags(message.is_leader);
   io(message.highest);
 }
 

@@ -74,15 +74,24 @@ void fields(auto& io, Of<VoteReply> auto& reply) {
   io.choice(reply.status, VoteReply::Status::kUnable);
   io.varint(reply.term);
   io(reply.is_recovering, reply.promise, reply.committed, reply.base);
-  io(reply.horizon, reply.replies, reply.observed_sets, reply.rounds);
+  io(reply.horizon, reply.replies, reply.rounds);
   entries_field(io, reply.entries);
   io.check([&] { return continue_log(reply.entries, reply.previous()); });
 }
 
+void fields(auto& io, Of<DirectWrite> auto& write) {
+  io(write.key_hash, write.dot);
+}
+
+void fields(auto& io, Of<DirectWriteMark> auto& mark) {
+  io(mark.list);
+  io.varint(mark.count);
+}
+
 void fields(auto& io, Of<AppendRequest> auto& request) {
   io.varint(request.term, request.probe, request.committed);
-  io.flags(request.can_execute, request.has_released);
-  io(request.base, request.inherited, request.previous, request.rounds);
+  io.flags(request.can_execute, request.has_released, request.is_checked);
+  io(request.base, request.inherited, request.previous, request.rounds, request.direct_marks);
   entries_field(io, request.entries);
   io.check([&] { return continue_log(request.entries, request.previous); });
 }
@@ -91,6 +100,7 @@ void fields(auto& io, Of<AppendReply> auto& reply) {
   io.choice(reply.status, AppendReply::Status::kUnable);
   io.flags(reply.is_recovering, reply.can_lead, reply.can_sync, reply.awaits_commits);
   io.varint(reply.term, reply.probe, reply.received, reply.stored, reply.applied, reply.base);
+  io(reply.direct_writes, reply.direct_end);
 }
 
 void fields(auto& io, Of<TransactionStep> auto& step) {
@@ -131,10 +141,9 @@ void fields(auto& io, Of<VersionReply> auto& reply) {
 }
 
 void fields(auto& io, Of<ExecuteRequest> auto& request) {
-  io.choice(request.purpose, ExecuteRequest::Purpose::kRepeatSet);
   io.varint(request.term, request.attempt, request.grouping);
   io(request.requester, request.leader, request.id, request.after, request.finished_below);
-  io(request.is_in_doubt, request.interruptions, request.replicas, request.synced, request.dot);
+  io(request.is_in_doubt, request.interruptions, request.replicas, request.synced);
   io(request.step, request.site);
   if constexpr (kIsReader<decltype(io)>) {
     std::optional<Operation> operation;

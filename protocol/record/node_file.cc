@@ -41,7 +41,8 @@ void fields(auto& io, Of<membership::KeyMigration> auto& migration) {
 void fields(auto& io, Of<membership::LogGroups> auto& groups) {
   io(groups.per_replica_set, groups.lanes, groups.epoch);
   io.list(groups.entries, UINT16_MAX + 1, [&io](auto& entry) {
-    io.varint(entry.group, entry.since, entry.adopted, entry.observed_sets);
+    uint64_t unused = 0;  // Part of the stored format.
+    io.varint(entry.group, entry.since, entry.adopted, unused);
     io(entry.sources);
   });
 }

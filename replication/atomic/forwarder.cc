@@ -33,8 +33,7 @@ void note_interruption(core::ShardCore& core, ExecuteRequest& request, AttemptSt
 }
 
 bool Forwarder::Request::is_in_doubt() const {
-  return (message.is_in_doubt || sent_by) && message.step == nullptr &&
-         message.purpose != ExecuteRequest::Purpose::kConfirmWrite;
+  return (message.is_in_doubt || sent_by) && message.step == nullptr;
 }
 
 void Forwarder::Request::abandon_attempt() {
@@ -110,7 +109,7 @@ void Forwarder::send(uint16_t group, Queue& queue, Request& request,
   }
   request.abandon_attempt();
   if (request.begun_in != route.term && std::exchange(request.begun_in, 0) != 0 &&
-      message.step == nullptr && message.purpose == ExecuteRequest::Purpose::kExecute) {
+      message.step == nullptr) {
     note_interruption(core_, message, request.latest_attempt, now);
   }
   request.latest_attempt = {core_.topology.cluster().epoch, now.mono_us};
@@ -264,8 +263,7 @@ void Forwarder::end_failed_requests(uint16_t group, Now now) {
     }
     const Stamp after = request.message.after;
     // A node that cannot vote sends a new request to another replica, or reports its own error.
-    const bool is_rerouted = !core_.storage.accepts_writes() &&
-                             request.message.purpose == ExecuteRequest::Purpose::kExecute;
+    const bool is_rerouted = !core_.storage.accepts_writes();
     // Decide whether to hand the request back for execution without a leader. To preserve order, it
     // is handed back together with the preceding request, and never before it.
     const bool falls_back =

@@ -12,10 +12,6 @@
 
 namespace kindred::atomic {
 
-/// A forwarded SET carries a fence, which is an upper bound on the timestamp that its coordinator
-/// may assign. The assigned timestamp is at most this far below the fence (docs/design/leader.md).
-inline constexpr Stamp kFenceWindow = stamp_at_ms(100);
-
 /// Records when a request was last sent or restarted, and under which cluster configuration.
 struct AttemptStart {
   Epoch epoch = 0;
@@ -44,8 +40,8 @@ class Forwarder {
 
   struct Submission {
     uint16_t group = 0;
-    /// The request to send. The caller sets `operation`, `step`, `purpose`, `dot`, `replicas`,
-    /// `synced` and `after`, and the Forwarder sets the other fields.
+    /// The request to send. The caller sets `operation`, `step`, `replicas`, `synced` and `after`,
+    /// and the Forwarder sets the other fields.
     ExecuteRequest message;
     /// The monotonic time at which the request times out. It is extended while the leader reports
     /// progress.

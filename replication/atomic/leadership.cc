@@ -658,13 +658,17 @@ bool Leadership::merge_stranded(const KeyRef& key, State* state) const {
   return is_found;
 }
 
-void Leadership::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
-  for_each_log(key.partition,
-               [&](const LogReplica& replica) { replica.annotate(key, written, ack); });
-  if (ack->term == 0 && !groups_.log(groups_.group_of(key.partition)).sources.empty()) {
-    // Term 0 would mean that no leader needs the write, but a source's leader may still log the
-    // key.
-    ack->term = ~Term{0};
+Dot Leadership::highest_logged(const KeyRef& key) const {
+  Dot highest;
+  for_each_log(key.partition, [&](const LogReplica& replica) {
+    highest = std::max(highest, replica.highest_logged(key));
+  });
+  return highest;
+}
+
+void Leadership::note_direct_write(const KeyRef& key, const Dot& dot, Now now) {
+  if (LogReplica* replica = find(core_.topology.log_group(key.partition)); replica != nullptr) {
+    replica->note_direct_write({key.hash, dot}, now);
   }
 }
 

@@ -82,7 +82,9 @@ class Leadership final : public core::GroupLogs {
   Pending pending(uint16_t partition) const override { return find_pending(partition, nullptr); }
   void wait(const Pending& entries, Callback then) override;
   bool merge_stranded(const KeyRef& key, State* state) const override;
-  void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const override;
+  Dot highest_logged(const KeyRef& key) const override;
+  Term term_of(uint16_t partition) const override;
+  void note_direct_write(const KeyRef& key, const Dot& dot, Now now) override;
   void on_key_changed(const KeyRef& key) override;
   bool may_apply(const KeyRef& key) const override;
   [[nodiscard]] bool bootstrap_position(uint16_t partition, LogPosition* position,
@@ -96,7 +98,6 @@ class Leadership final : public core::GroupLogs {
   /// Returns the executor of a group that this node leads, and otherwise null.
   Executor* executor_of(uint16_t group) const;
   LogReplica& open(uint16_t group);
-  Term term_of(uint16_t partition) const;
   bool holds(uint16_t group) const;
   template <typename Visit>
   void for_each_log(uint16_t partition, Visit visit) const;

@@ -70,10 +70,6 @@ struct PipelinePosition {
   /// A value of `runs_at` that stands for the group's current leader.
   static constexpr NodeId kLeader = ~NodeId{0};
 
-  /// The value of `queue` for the confirmations of answered writes, which never wait for each
-  /// other.
-  static constexpr uint16_t kConfirmations = UINT16_MAX;
-
   /// The client connection, or kNoConnection if the request is not in a queue.
   ConnectionId connection = kNoConnection;
   /// Names the queue: a log group if `is_ordered`, and otherwise a partition. It depends only on
@@ -188,41 +184,6 @@ bool remove_node(Nodes& nodes, NodeId node) {
   return true;
 }
 
-/// Tracks whether the partition's leader has accepted a write that bypasses its log, such as SET
-/// (see LeaderRequests::order_write()).
-struct WriteOrder {
-  enum class Phase : uint8_t {
-    kCollecting,
-    kConfirming,  // The leader has been asked whether it has the write.
-    /// The leader has a newer version that hides this write, and no atomic command has read this
-    /// write.
-    kOvertaken,
-    kRepeating,  // The leader has been asked to repeat the write.
-    kOrdered,
-    kLeaderless,
-    kKeyInDoubt,  // The leader cannot order the write before a transaction is decided.
-    kUnknown,
-  };
-  Phase phase = Phase::kCollecting;
-  bool has_acks = false;
-  bool has_mixed_terms = false;
-  bool has_leader = false;
-  Term term = 0;  // The highest leader term reported by an acknowledgement.
-  uint64_t ask_at_us = 0;
-  Dot dot;  // The write's final version id, valid in the phase kOrdered.
-
-  void add(const ReplicateAck& ack) {
-    has_mixed_terms |= has_acks && ack.term != term;
-    has_acks = true;
-    has_leader |= ack.is_leader;
-    term = std::max(term, ack.term);
-  }
-  /// Returns true if all acknowledgements report the same election term and one of them comes from
-  /// that term's leader. In term 0 no leader has been elected yet, so none is required.
-  bool is_accepted() const { return !has_mixed_terms && (term == 0 || has_leader); }
-  bool is_at_leader() const { return phase == Phase::kConfirming || phase == Phase::kRepeating; }
-};
-
 /// The state of a quorum write in progress (see Writes), including the hints for replicas that
 /// missed it (see WriteHints).
 struct WriteState {
@@ -257,7 +218,10 @@ struct WriteState {
   boost::container::small_vector<NodeId, 3> refused;
   Dot dot;
   Dot highest;  // The newest version of the key that any replica has reported.
-  WriteOrder order;
+  /// The lowest and highest ReplicateAck::term among the replicas that have stored the write.
+  Term term_min = UINT64_MAX;
+  Term term_max = 0;
+  bool has_spanned_terms = false;  // True once the write was sent again because those differed.
   NewVersion version;      // The version being written. Its value may point into `kept_value`.
   std::string kept_value;  // A buffer for the value, reused between requests.
   bool has_version = false;
@@ -310,11 +274,16 @@ struct WriteState {
   const HintAssignment* hint_assignment(NodeId holder) const {
     return const_cast<WriteState*>(this)->hint_assignment(holder);
   }
+  void note_term(Term term) {
+    term_min = std::min(term_min, term);
+    term_max = std::max(term_max, term);
+  }
   void forget_answers() {
     acks.clear();
     remote_acks.clear();
     uses_other_sites = false;
-    order = {};
+    term_min = UINT64_MAX;
+    term_max = 0;
     waiting.clear();
     refused.clear();
     hints.clear();
@@ -382,14 +351,13 @@ struct CoordinatedOp {
   // The following fields belong to LeaderRequests.
   uint16_t leader_group = 0;  // The group to whose leader the request was last sent.
   Stamp leader_sequence = 0;  // The sequence number that the Forwarder assigned to the request.
-  /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
-  Stamp fence = 0;
   /// True for a read or SET that turned out to need the partition's leader.
   bool needs_leader = false;
   /// True if the request is proceeding with a plain quorum because no leader is available.
   bool is_leaderless = false;
-  /// True for an atomic command that may run without a leader, because its effect can be merged.
-  bool may_run_leaderless = false;
+  /// True for a write that only the leader may execute: any strict Redis write that needs a
+  /// majority, and any atomic command whose effect cannot be merged.
+  bool needs_log = false;
   bool is_procedure = false;
   bool is_versioned = false;  // A copy of Operation::is_versioned().
   /// What the request would need if its quorum were sloppy.
@@ -435,11 +403,10 @@ struct CoordinatedOp {
     read.caught_up.clear();
     read.time_ms = 0;
     needs_leader = is_leaderless = false;
-    fence = 0;
     write.dot = Dot{};
     write.highest = Dot{};
     write.has_version = false;
-    write.is_register = write.is_replaced = false;
+    write.is_register = write.is_replaced = write.has_spanned_terms = false;
     write.effects = 0;
     write.covers_read = write.checks_key = false;
     write.keeps_hints_itself = false;

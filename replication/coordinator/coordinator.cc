@@ -87,9 +87,9 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.deadline_us = now.mono_us + (timeout_ms == 0 ? core_.topology.request_timeout_us()
                                                   : timeout_ms * core::kUsPerMs);
   op.mode = types::leaderless_mode(operation);
-  op.may_run_leaderless = op.kind == OpKind::kModify &&
-                          op.mode != types::LeaderlessMode::kRefused &&
-                          (op.is_sloppy() || !asks_for_majority(core_, op));
+  op.needs_log = (op.kind == OpKind::kModify && op.mode == types::LeaderlessMode::kRefused) ||
+                 ((op.kind == OpKind::kModify || op.kind == OpKind::kSet) && !op.is_sloppy() &&
+                  asks_for_majority(core_, op));
   const uint64_t id = op.id;
   const auto by_slot = static_cast<uint16_t>(core_.topology.partitions().first_layer(partition));
   const bool is_ordered = op.kind == OpKind::kModify

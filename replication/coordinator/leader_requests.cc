@@ -6,7 +6,6 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
-#include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
 
 namespace kindred::coordinator {
@@ -20,16 +19,6 @@ constexpr size_t kLongRunRequests = 4;
 constexpr uint64_t kLongRunSpan = 32;
 /// A large collection is read at the leader for this long after a write.
 constexpr uint64_t kRecentWriteMs = 100;
-/// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
-/// asks the leader for confirmation.
-constexpr uint64_t kLeaderAckWaitUs = timing::kPeerTimeoutUs / 4;
-/// How often a write checks on a replica or a later SET for which it waits.
-constexpr uint64_t kOrderWatchUs = 1'000;
-
-bool is_lone(const core::ShardCore& core, const CoordinatedOp& op) {
-  return core.topology.replica_count_of(op.key.partition()) == 1 &&
-         !core.topology.is_moving(op.key.partition());
-}
 
 uint8_t write_replicas(const core::QuorumRule& rule) {
   return std::max({rule.needed, rule.primary, rule.durable});
@@ -51,7 +40,7 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
   submission.group = core.topology.log_group(operation.key.partition);
   submission.deadline_us = op.deadline_us;
-  submission.may_fall_back = op.kind != OpKind::kModify || op.may_run_leaderless;
+  submission.may_fall_back = !op.needs_log;
   if (op.kind != OpKind::kRead) {
     const uint16_t partition = op.key.partition();
     const bool is_moving = core.topology.is_moving(partition);
@@ -66,17 +55,6 @@ atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const C
     submission.message.synced = op.quorum.write.durable;
   }
   return submission;
-}
-
-/// Returns true if a later SET of the same key and pipeline is running concurrently with `op`.
-bool has_running_successor(const CoordinatedOp& op) {
-  for (const CoordinatedOp* later = op.pipeline.behind;
-       later != nullptr && later->pipeline.dispatched_us != 0; later = later->pipeline.behind) {
-    if (later->pipeline.is_under_way() && later->key.ref().key == op.key.ref().key) {
-      return true;
-    }
-  }
-  return false;
 }
 
 }  // namespace
@@ -118,11 +96,9 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   if (op.kind == OpKind::kModify) {
     return node == core_.self;
   }
-  // Pipelined SETs may run concurrently only if none can end up at a leader, which could reorder
-  // them. Without a reachable majority there is no leader, but that argument holds only for SETs
-  // that run here: another node may still reach a majority.
-  return op.kind == OpKind::kSet &&
-         ((is_next_here && is_lone(core_, op)) || !asks_for_majority(core_, op) ||
+  // SETs that need a majority overlap only without one. Otherwise they are faster as one log entry.
+  return op.kind == OpKind::kSet && !op.needs_log &&
+         (!asks_for_majority(core_, op) ||
           (node == core_.self && !atomic::is_majority_up(core_, partition)));
 }
 
@@ -139,7 +115,7 @@ bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
 }
 
 bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& operation) const {
-  if (op.kind == OpKind::kModify || op.needs_leader) {
+  if (op.kind == OpKind::kModify || op.needs_log || op.needs_leader) {
     return true;
   }
   if ((op.kind != OpKind::kRead && op.kind != OpKind::kSet) || !op.spec.as_configured() ||
@@ -178,8 +154,7 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   // A request that cannot run without a leader waits for an election as long as a majority is up.
   // It does not wait if local storage refuses writes, because the storage error is more useful to
   // the client than a timeout.
-  const bool waits =
-      op.kind == OpKind::kModify && !op.may_run_leaderless && core_.storage.accepts_writes();
+  const bool waits = op.needs_log && core_.storage.accepts_writes();
   return waits
              ? atomic::is_majority_up(core_, partition)
              : !parts_.leadership.locator().is_leaderless(core_.topology.log_group(partition), now);
@@ -206,90 +181,9 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
                            : parts_.leadership.forwarder().submit(std::move(submission), now);
 }
 
-Stamp LeaderRequests::fence_for(const CoordinatedOp& op, NodeId coordinator, Now now) {
-  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
-  const bool is_fenced = (keyspace == nullptr || keyspace->has_registers) &&
-                         op.operation.value.size() < kLargeValueBytes &&
-                         asks_for_majority(core_, op) && is_available(op, now);
-  const uint64_t arrival_ms = now.cluster_ms + core_.topology.distance_us(coordinator) / 2 / 1000;
-  return is_fenced ? std::max(stamp_at_ms(arrival_ms), core_.clock.highest()) + atomic::kFenceWindow
-                   : 0;
-}
-
-/// Asks the leader to confirm or repeat the quorum write `dot`. For a repetition, `set` holds the
-/// value and the timestamp to exceed.
-void LeaderRequests::send_write(CoordinatedOp& op, Purpose purpose, Operation set, const Dot& dot,
-                                bool may_fall_back, OnResult then, Now now) {
-  core_.metrics.restamped_writes += purpose == Purpose::kRepeatSet ? 1 : 0;
-  set.kind = OpKind::kSet;
-  set.key = op.key.ref();
-  set.quorum = op.spec;
-  parts_.requests.extend_while_busy(op, now);
-  atomic::Forwarder::Submission submission = submission_of(core_, op, set);
-  submission.message.purpose = purpose;
-  submission.message.dot = dot;
-  submission.may_fall_back = may_fall_back;
-  submission.then =
-      parts_.requests.resume(op, [then = std::move(then)](CoordinatedOp& waiting, Result result,
-                                                          const ExecuteReply* reply, Now later) {
-        then(waiting, result, reply != nullptr ? reply->outcome.get() : nullptr, later);
-      });
-  parts_.leadership.forwarder().submit(std::move(submission), now);
-}
-
-void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
-  op.stage = CoordinatedOp::Stage::kAtLeader;
-  op.operation.stamp_above = highest;
-  const auto then = [this, dot, highest](CoordinatedOp& waiting, Result result,
-                                         const Outcome* outcome, Now later) {
-    if (result == Result::kRegrouped) {
-      restart_timeout(core_, waiting, later);
-      return take_over(waiting, dot, highest, later);
-    }
-    const bool is_written = result == Result::kDone && outcome->applied;
-    on_result(waiting, is_written ? result : Result::kUnknown, outcome, later);
-  };
-  send_write(op, Purpose::kRepeatSet, op.operation, dot.is_zero() ? Dot{op.fence, 0} : dot,
-             /*may_fall_back=*/op.is_sloppy(), then, now);
-}
-
-void LeaderRequests::confirm(CoordinatedOp& write, const Dot& dot, Now now) {
-  if (write.pipeline.connection == kNoConnection) {
-    return;
-  }
-  CoordinatedOp& op = parts_.requests.make();
-  op.kind = OpKind::kSet;
-  op.stage = CoordinatedOp::Stage::kAtLeader;
-  op.has_replied = true;
-  op.key = write.key;
-  op.scope = QuorumScope::kGlobal;
-  op.epoch = write.epoch;
-  op.spec = {};
-  op.quorum = {};  // The write has met its own.
-  op.started_us = now.mono_us;
-  op.deadline_us = core_.peers.deadline_after(now.mono_us);
-  op.write.dot = dot;
-  parts_.requests.pipelines().enter_confirmation(op, write);
-  send_confirmation(op, now);
-}
-
-/// If the confirmation fails, so has the leader, and the next one reads the key from a majority.
-void LeaderRequests::send_confirmation(CoordinatedOp& op, Now now) {
-  const auto then = [this](CoordinatedOp& waiting, Result result, const Outcome*, Now later) {
-    if (result != Result::kRegrouped) {
-      return parts_.requests.free(waiting);
-    }
-    restart_timeout(core_, waiting, later);
-    send_confirmation(waiting, later);
-  };
-  send_write(op, Purpose::kConfirmWrite, Operation(), op.write.dot, /*may_fall_back=*/true, then,
-             now);
-}
-
 void LeaderRequests::on_result(CoordinatedOp& op, Result result, const Outcome* outcome, Now now) {
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
-  if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
-      fall_back(core_, op)) {
+  if (is_key_in_doubt && !op.needs_log && fall_back(core_, op)) {
     op.deadline_us = std::max(op.deadline_us, core_.peers.deadline_after(now.mono_us));
     result = Result::kReturned;
   }
@@ -323,152 +217,6 @@ void LeaderRequests::on_result(CoordinatedOp& op, Result result, const Outcome* 
   }
   ++core_.metrics.quorum_failures;
   parts_.requests.end(op, std::move(error), now);
-}
-
-LeaderRequests::Next LeaderRequests::order_write(CoordinatedOp& op, bool is_overtaken,
-                                                 bool is_strict, Now now) {
-  using Phase = WriteOrder::Phase;
-  const WriteOrder& order = op.write.order;
-  if (order.phase == Phase::kCollecting && order.is_accepted() && is_strict && !is_overtaken) {
-    return Next::kComplete;
-  }
-  if (op.is_versioned && op.kind != OpKind::kModify && is_strict && !op.is_leaderless &&
-      asks_for_majority(core_, op)) {
-    // The latency of DPUT and DDEL must not depend on one node (Dynamo paper, section 2.2).
-    op.write.outcome.needs_confirmation = true;
-    return Next::kComplete;
-  }
-  // A later atomic command must see a Redis command that a majority has stored, even if its quorum
-  // is sloppy. That majority can elect a leader, so the write waits for one until its deadline.
-  // The exception is a partition whose elections need more replicas, after a forced removal.
-  const uint16_t partition = op.key.partition();
-  const bool can_elect = atomic::majority_size(core_, partition) <=
-                         core_.topology.replica_count_of(partition) / 2U + 1;
-  const bool must_order = is_strict && (!op.is_sloppy() || (!op.is_versioned && can_elect));
-  switch (order.phase) {
-    case Phase::kOrdered:
-      return Next::kComplete;
-    case Phase::kRepeating:
-      return Next::kWait;
-    case Phase::kUnknown:
-      return Next::kFail;
-    case Phase::kLeaderless:
-      return give_up(op, must_order);
-    case Phase::kKeyInDoubt:
-      return give_up(op, /*must_order=*/false);
-    case Phase::kCollecting:
-    case Phase::kConfirming:
-    case Phase::kOvertaken:
-      break;
-  }
-  if ((op.is_leaderless && !must_order) || !asks_for_majority(core_, op)) {
-    return Next::kUnordered;
-  }
-  // If a later SET on this node has succeeded, this one counts as having happened just before it.
-  if (is_strict && (op.write.is_replaced ||
-                    (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
-    return Next::kComplete;
-  }
-  if (!must_order && (op.fallback_for != 0 || !is_available(op, now))) {
-    return give_up(op, /*must_order=*/false);
-  }
-  if (is_overtaken || order.phase == Phase::kOvertaken) {
-    if (op.kind == OpKind::kModify) {
-      return Next::kUnordered;  // The leader has the DEL, or its coordinator repeats it first.
-    }
-    if (has_running_successor(op)) {
-      // A repeat would overwrite the later SET, and is unnecessary if that one succeeds.
-      parts_.requests.wake_at(op, now.mono_us + kOrderWatchUs);
-      return Next::kWait;
-    }
-    return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, must_order, now);
-  }
-  return is_strict ? await_leader(op, must_order, now) : await_primaries(op, now);
-}
-
-LeaderRequests::Next LeaderRequests::give_up(CoordinatedOp& op, bool must_order) {
-  return !must_order && fall_back(core_, op) ? Next::kUnordered : Next::kFail;
-}
-
-/// Waits for more replicas after hints have completed the quorum, because the leader's guarantees
-/// need a majority of real replicas.
-LeaderRequests::Next LeaderRequests::await_primaries(CoordinatedOp& op, Now now) {
-  const auto may_answer = [&](NodeId node) {
-    return op.write.hint_assignment(node) == nullptr && core_.peers.watch(node);
-  };
-  if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
-    return give_up(op, /*must_order=*/false);
-  }
-  parts_.requests.wake_at(op, now.mono_us + kOrderWatchUs);
-  return Next::kWait;
-}
-
-LeaderRequests::Next LeaderRequests::await_leader(CoordinatedOp& op, bool must_order, Now now) {
-  WriteOrder& order = op.write.order;
-  if (order.phase == WriteOrder::Phase::kConfirming) {
-    return Next::kWait;
-  }
-  const auto may_answer = [this](NodeId node) { return core_.peers.watch(node); };
-  if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
-    if (order.ask_at_us == 0 ||
-        (now.mono_us >= order.ask_at_us && core_.peers.is_progressing(op.id, now))) {
-      order.ask_at_us =
-          now.mono_us + kLeaderAckWaitUs + core_.topology.partition_distance_us(op.key.partition());
-      parts_.requests.wake_at(op, order.ask_at_us);
-    }
-    if (now.mono_us < order.ask_at_us) {
-      return Next::kWait;
-    }
-  }
-  return ask_leader(op, WriteOrder::Phase::kConfirming, must_order, now);
-}
-
-LeaderRequests::Next LeaderRequests::ask_leader(CoordinatedOp& op, WriteOrder::Phase phase,
-                                                bool must_order, Now now) {
-  WriteState& write = op.write;
-  const bool repeats = phase == WriteOrder::Phase::kRepeating;
-  Operation set;
-  if (repeats) {
-    set.value = write.version.value;
-    set.expire_at_ms = write.version.expire_at_ms;
-    set.stamp_above = write.highest.stamp;
-  }
-  const auto then = [this, phase](CoordinatedOp& waiting, Result result, const Outcome* outcome,
-                                  Now later) {
-    if (waiting.write.phase != WriteState::Phase::kSent || waiting.write.order.phase != phase) {
-      return;
-    }
-    if (result == Result::kRegrouped) {
-      restart_timeout(core_, waiting, later);
-      parts_.requests.wake_at(waiting, waiting.deadline_us);
-    }
-    take_order(waiting, result, outcome);
-    parts_.writes.evaluate_quorum(waiting, later);
-  };
-  write.order.phase = phase;
-  send_write(op, repeats ? Purpose::kRepeatSet : Purpose::kConfirmWrite, std::move(set), write.dot,
-             op.is_sloppy() && !must_order, then, now);
-  return Next::kWait;
-}
-
-void LeaderRequests::take_order(CoordinatedOp& op, Result result, const Outcome* outcome) {
-  using Phase = WriteOrder::Phase;
-  WriteOrder& order = op.write.order;
-  const bool was_repeated = order.phase == Phase::kRepeating;
-  if (result == Result::kRegrouped) {
-    order.phase = was_repeated ? Phase::kOvertaken : Phase::kCollecting;  // It asks again.
-  } else if (result != Result::kDone) {
-    order.phase = result == Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
-  } else if (outcome->code != OutcomeCode::kOk) {
-    order.phase = outcome->code == OutcomeCode::kNoQuorumRead ? Phase::kLeaderless
-                  : outcome->code == OutcomeCode::kKeyInDoubt ? Phase::kKeyInDoubt
-                                                              : Phase::kUnknown;
-  } else if (outcome->applied || !op.write.is_register) {
-    order.phase = Phase::kOrdered;
-    order.dot = outcome->dot;
-  } else {
-    order.phase = was_repeated ? Phase::kLeaderless : Phase::kOvertaken;
-  }
 }
 
 }  // namespace kindred::coordinator

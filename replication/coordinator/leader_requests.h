@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 
 #include "replication/atomic/forwarder.h"
 #include "replication/coordinator/coordinated_op.h"
@@ -9,44 +8,22 @@
 
 namespace kindred::coordinator {
 
-/// Decides which requests the group's leader executes, and hands them to the Forwarder. It also
-/// orders quorum writes, such as SET, with those requests (docs/design/leader.md).
+/// Decides which requests the group's leader executes, and hands them to the Forwarder
+/// (docs/design/leader.md).
 class LeaderRequests {
  public:
   LeaderRequests(core::ShardCore& core, Parts& parts) : core_(core), parts_(parts) {}
 
   /// Returns true if the request should go to the leader and one is available.
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
-    const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader && op.pipeline.is_alone();
+    const bool is_plain =
+        op.kind != OpKind::kModify && !op.needs_log && !op.needs_leader && op.pipeline.is_alone();
     return !is_plain && !op.is_local() && is_for_leader(op, operation) && is_available(op, now);
   }
   /// Returns true if a leader can be expected to serve the request. If not, the request must run
   /// without a leader or fail.
   bool is_available(const CoordinatedOp& op, Now now);
   void submit(CoordinatedOp& op, const Operation& operation, Now now);
-
-  /// Returns the highest timestamp that another node may give a SET that is forwarded to it. If
-  /// that node fails, the leader can repeat the SET above this limit and so override a delayed
-  /// first attempt. Returns 0, for no limit, if no leader could repeat the SET.
-  Stamp fence_for(const CoordinatedOp& op, NodeId coordinator, Now now);
-  /// Asks the leader to repeat a forwarded SET with a timestamp above `highest`. The leader does
-  /// not repeat it if an atomic command has read the first attempt, because the SET would take
-  /// effect twice. `dot` identifies the first attempt, or is zero if unknown.
-  void take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now);
-  /// Makes sure that the leader gets a DPUT or DDEL that is about to be answered. The connection's
-  /// next requests for the leader wait for that, so they see the write.
-  void confirm(CoordinatedOp& write, const Dot& dot, Now now);
-  enum class Next : uint8_t {
-    kWait,  // Writes::evaluate_quorum() is called again when the leader has replied.
-    kComplete,
-    kFail,
-    kUnordered,  // The leader is not involved, so the quorum alone decides the result.
-  };
-  /// Decides what a write does after its quorum has answered. It checks that the leader has the
-  /// write too, and asks the leader to repeat a SET that a newer version hides. `is_strict` means
-  /// that the quorum was met without fallback nodes, and `is_overtaken` that a replica holds a
-  /// version with a higher timestamp.
-  [[nodiscard]] Next order_write(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now);
 
   /// Whether a pipelined request may go to `node` before the previous one is acknowledged.
   bool may_overlap(const CoordinatedOp& op, NodeId node) const;
@@ -56,22 +33,10 @@ class LeaderRequests {
 
  private:
   using Result = atomic::Forwarder::Result;
-  using Purpose = ExecuteRequest::Purpose;
-  /// `outcome` is null unless the result is kDone.
-  using OnResult =
-      std::function<void(CoordinatedOp& op, Result result, const Outcome* outcome, Now now)>;
 
   bool is_for_leader(const CoordinatedOp& op, const Operation& operation) const;
   bool starts_long_run(const CoordinatedOp& op) const;
   void on_result(CoordinatedOp& op, Result result, const Outcome* outcome, Now now);
-  void send_write(CoordinatedOp& op, Purpose purpose, Operation set, const Dot& dot,
-                  bool may_fall_back, OnResult then, Now now);
-  void send_confirmation(CoordinatedOp& op, Now now);
-  Next await_primaries(CoordinatedOp& op, Now now);
-  Next await_leader(CoordinatedOp& op, bool must_order, Now now);
-  Next give_up(CoordinatedOp& op, bool must_order);
-  Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, bool must_order, Now now);
-  static void take_order(CoordinatedOp& op, Result result, const Outcome* outcome);
 
   core::ShardCore& core_;
   Parts& parts_;

@@ -68,15 +68,9 @@ class LocalStateLoader {
   ActorId actor_to_write(const CoordinatedOp& op);
   /// Returns false if this node may have lost the write that it stored for the request.
   bool has_kept_write(const CoordinatedOp& op) const;
-  /// Returns what the local replica's log contributes to the acknowledgement of a write: the
-  /// election term, and the key's newest version in unapplied log entries. `written` is the write's
-  /// highest timestamp.
-  ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
-    ReplicateAck ack;
-    if (op.fallback_for == 0) {
-      core_.logs->annotate(op.key.ref(), written, &ack);
-    }
-    return ack;
+  /// Returns GroupLogs::highest_logged(), or zero if this node is a fallback.
+  Dot highest_logged(const CoordinatedOp& op) const {
+    return op.fallback_for == 0 ? core_.logs->highest_logged(op.key.ref()) : Dot();
   }
   /// Returns the tombstone cleanup progress to send with the local state. Receivers use it to
   /// reject states that could bring deleted data back.

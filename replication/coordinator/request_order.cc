@@ -59,26 +59,6 @@ PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, 
   return decision;
 }
 
-void PipelineQueues::enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write) {
-  PipelinePosition& previous = write.pipeline;
-  KINDRED_ASSERT(previous.connection != kNoConnection && !previous.awaits_phase,
-                 "Only a write that has run is confirmed.");
-  confirmation.pipeline = {.connection = previous.connection,
-                           .queue = PipelinePosition::kConfirmations,
-                           .is_ordered = previous.is_ordered,
-                           .grouping = previous.grouping,
-                           .earlier = &write,
-                           .later = previous.later,
-                           .next_connection = previous.next_connection};
-  if (previous.later != nullptr) {
-    previous.later->pipeline.earlier = &confirmation;
-  } else {
-    last_of_connection(previous.connection) = &confirmation;
-  }
-  previous.later = &confirmation;
-  enqueue(confirmation);
-}
-
 /// A read that did not go to the leader stays marked as running. Retrying it need not delay other
 /// reads, unless they are ordered, and then RequestRouter recalls them.
 void PipelineQueues::take_back(CoordinatedOp& op) {

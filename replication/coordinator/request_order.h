@@ -53,9 +53,6 @@ class PipelineQueues {
     }
   }
 
-  /// Adds a confirmation directly after `write`, so that it prolongs the phase of that request.
-  void enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write);
-
   /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
   /// request counts as running. With `may_overlap`, a read need not wait for another, nor a write
   /// for one of the same kind that was sent to the same node in this event loop iteration.

@@ -29,8 +29,7 @@ bool suits_any_replica(const CoordinatedOp& op) {
 /// themselves or its effect cannot be merged.
 bool needs_replica(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
-         op.kind == OpKind::kWaitForReplicas ||
-         (op.kind == OpKind::kModify && !op.may_run_leaderless);
+         op.kind == OpKind::kWaitForReplicas || op.needs_log;
 }
 
 /// Committing an entry takes other sites, so neither a local request nor a WAIT for a known write
@@ -65,10 +64,10 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
   }
-  // An atomic command reaches this line only if this node cannot reach a leader. Unless the command
-  // can run without one, it is forwarded, because another replica may still reach a leader.
-  return op.kind != OpKind::kModify ||
-         (op.may_run_leaderless && (op.origin.forwarded() || is_first_choice(op)));
+  // A write for the leader reaches this line only if this node cannot reach one. Unless the write
+  // can run without a leader, it is forwarded, because another replica may still reach one.
+  return !op.needs_log &&
+         (op.kind != OpKind::kModify || op.origin.forwarded() || is_first_choice(op));
 }
 
 /// Returns true if this node is the first healthy replica of its site. Without a leader,
@@ -249,9 +248,8 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
   }
   if (to == 0) {
     const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed
-                           : op.kind == OpKind::kModify && !op.may_run_leaderless
-                               ? parts_.leader.replicas_needed(op)
-                               : op.quorum.write.needed;
+                           : op.needs_log   ? parts_.leader.replicas_needed(op)
+                                            : op.quorum.write.needed;
     return parts_.requests.fail(op, OutcomeCode::kNoReplicas, needed,
                                 core_.topology.group(op.key.partition(), op.scope).serving.up, now);
   }
@@ -326,9 +324,6 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.forwarded_ms = now.cluster_ms;
-  } else if (op.kind == OpKind::kSet) {
-    op.fence = as_fallback ? 0 : parts_.leader.fence_for(op, to, now);
-    op.operation.fence = op.fence;
   }
   op.tried.push_back(to);
   if (op.kind == OpKind::kWaitForReplicas) {
@@ -369,11 +364,6 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
     return start_peer_timer(op, now);  // The peer is still working on a large record for this key.
   }
   core_.peers.note_unanswered(op.tried.back(), now);
-  if (op.fence != 0) {
-    return core_.peers.watch(op.tried.back()) || !parts_.leader.is_available(op, now)
-               ? parts_.requests.wake_at(op, now.mono_us + 1)
-               : on_lost(op, now);
-  }
   // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
   if (is_read(op.kind)) {
     retry_slow_read(op, now);
@@ -399,9 +389,6 @@ void RequestRouter::retry_slow_read(CoordinatedOp& op, Now now) {
 void RequestRouter::on_lost(CoordinatedOp& op, Now now) {
   if (is_read(op.kind)) {
     return route(op, op.operation, now);
-  }
-  if (op.fence != 0 && parts_.leader.is_available(op, now)) {
-    return parts_.leader.take_over(op, {}, 0, now);
   }
   parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
 }
@@ -463,26 +450,7 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
       report.state.own();
     }
   }
-  if (op->fence != 0 && outcome.code == OutcomeCode::kOk && !outcome.applied) {
-    return take_back_set(*op, outcome, now);
-  }
-  if (outcome.needs_confirmation && !op->is_local()) {
-    parts_.leader.confirm(*op, outcome.dot, now);
-  }
   parts_.requests.end(*op, std::move(outcome), now);
-}
-
-/// Hands a forwarded SET to the leader after its coordinator could not finish it within the
-/// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
-void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
-  if (!outcome.dot.is_zero()) {
-    return parts_.leader.take_over(op, outcome.dot, outcome.detail_as<OvertakenSet>().newer_stamp,
-                                   now);
-  }
-  op.needs_leader = true;
-  op.operation.fence = 0;
-  op.tried.clear();
-  route_again(op, now);
 }
 
 void RequestRouter::run(CoordinatedOp& op, const Operation& operation, Now now) {
@@ -501,10 +469,8 @@ void RequestRouter::run(CoordinatedOp& op, const Operation& operation, Now now) 
 void RequestRouter::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pending& entries,
                                  Now now) {
   // If a prepared two-phase transaction holds the key, send the request to the leader, the only
-  // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
-  // leader would not respect its timestamp limit (`fence`).
-  const bool may_divert =
-      op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
+  // replica that is sure to learn the outcome.
+  const bool may_divert = op.kind == OpKind::kRead || op.kind == OpKind::kSet;
   const auto is_busy_collection = [&] {
     // After the wait, a read of a busy collection would go to the leader anyway.
     core::LocalKeyState held;
@@ -565,11 +531,10 @@ void RequestRouter::begin(CoordinatedOp& op, const Operation& operation, Now now
   if (operation.kind == OpKind::kRemove && operation.context.empty()) {
     return parts_.requests.end(op, Outcome{}, now);
   }
+  KINDRED_ASSERT(!op.needs_log, "Only writes whose effects can be merged bypass the log.");
   ++core_.metrics.coordinated_writes;
   switch (operation.kind) {
     case OpKind::kModify:
-      KINDRED_ASSERT(op.may_run_leaderless,
-                     "Only commands whose effects can be merged run without a leader.");
       if (!fall_back(core_, op)) {
         return parts_.requests.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
       }
@@ -605,7 +570,7 @@ void RequestRouter::adopt_epoch(CoordinatedOp& op, Now now) {
   if (was_answered) {
     return;  // Only read repair or hints remain, and they need no new quorum.
   }
-  if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
+  if (op.stage == Stage::kAtLeader) {
     return;  // The Forwarder retries the request at the next leader.
   }
   const uint8_t wait_count = op.quorum.write.needed;

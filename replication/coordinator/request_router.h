@@ -59,7 +59,6 @@ class RequestRouter {
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
   [[nodiscard]] bool admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void restore_operation(CoordinatedOp& op);
-  void take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now);
   void start_peer_timer(CoordinatedOp& op, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;

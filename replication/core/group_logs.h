@@ -9,7 +9,7 @@
 
 namespace kindred::core {
 
-/// The interface through which quorum reads, plain writes and repairs consult the log groups'
+/// The interface through which quorum reads, direct writes and repairs consult the log groups'
 /// replicated logs (docs/design/leader.md). All calls are made on the shard's thread.
 class GroupLogs {
  public:
@@ -46,10 +46,14 @@ class GroupLogs {
   /// `state` may be null.
   virtual bool merge_stranded(const KeyRef& key, State* state) const = 0;
 
-  /// Adds log information to the acknowledgement of a write that bypasses the log: the election
-  /// term, and the key's newest version in unapplied entries. `written` is the write's highest
-  /// timestamp. Call this before merging the write.
-  virtual void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const = 0;
+  /// Returns the key's newest version that storage does not show yet. A direct write that replaces
+  /// the key needs a higher timestamp.
+  virtual Dot highest_logged(const KeyRef& key) const = 0;
+  /// Returns the latest term of the partition's group that this replica has accepted, or 0.
+  virtual Term term_of(uint16_t partition) const = 0;
+  /// Makes sure that the group's leader learns of a direct write, which is one that bypasses the
+  /// log. Call it once loads return the write, and before acknowledging it.
+  virtual void note_direct_write(const KeyRef& key, const Dot& dot, Now now) = 0;
   /// Called when something other than a log entry has changed the key's stored state.
   virtual void on_key_changed(const KeyRef& key) = 0;
   /// Returns true if this replica may still apply a log entry for the key, now or after a restart.

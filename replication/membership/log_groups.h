@@ -23,8 +23,6 @@ struct LogGroups {
     /// first. The group uses no key until all of them have released its partitions.
     std::vector<uint16_t> sources = {};
     uint64_t adopted = 0;  // The last epoch in which a source was removed from that list.
-    /// The highest timestamp of any SET that atomic commands of former sources may have read.
-    Stamp observed_sets = 0;
     friend bool operator==(const Entry&, const Entry&) = default;
   };
 
@@ -79,8 +77,7 @@ struct LogGroups {
 /// A replica's report that a log holds nothing more for the partitions of other groups.
 struct ReleasedLog {
   uint16_t group = 0;
-  uint64_t grouping = 0;    // The LogGroups::epoch for which this holds.
-  Stamp observed_sets = 0;  // See LogGroups::Entry::observed_sets.
+  uint64_t grouping = 0;  // The LogGroups::epoch for which this holds.
   friend bool operator==(const ReleasedLog&, const ReleasedLog&) = default;
 };
 

@@ -5,6 +5,7 @@
 #include <variant>
 #include <vector>
 
+#include "replication/base/small_vector.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
@@ -76,7 +77,6 @@ struct VoteReply {
   std::vector<SharedEntry> entries;
   HistoryHorizon horizon;
   std::vector<LoggedReply> replies;
-  std::vector<Dot> observed_sets;
   std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
 
   /// Returns the position that `entries` follow: `base`, or the end of the candidate's log.
@@ -85,6 +85,20 @@ struct VoteReply {
                ? base.position
                : LogPosition{entries.front()->previous_term, entries.front()->position.index - 1};
   }
+};
+
+/// Names a write that reaches the replicas by a quorum instead of the log, such as DPUT.
+struct DirectWrite {
+  uint64_t key_hash = 0;
+  Dot dot;
+
+  friend constexpr auto operator<=>(const DirectWrite&, const DirectWrite&) = default;
+};
+
+/// A position in a follower's list of direct writes.
+struct DirectWriteMark {
+  uint64_t list = 0;   // The list's random id.
+  uint64_t count = 0;  // The number of writes that were added to it.
 };
 
 /// Sent by a leader to replicate entries, announce a commit or confirm that it still leads.
@@ -102,12 +116,17 @@ struct AppendRequest {
   /// True if the log has no entries after `base` for the partitions that have left its group.
   bool has_released = false;
   std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
+  /// True if `entries` cannot have missed an acknowledged direct write. Otherwise a follower
+  /// refuses them unless `direct_marks` covers its whole list.
+  bool is_checked = false;
+  /// How much the leader knows of the receivers' lists.
+  boost::container::small_vector<DirectWriteMark, 1> direct_marks = {};
 };
 
 struct AppendReply {
   enum class Status : uint8_t {
     kOk = 0,
-    kMismatch,    // The follower lacks the entry AppendRequest::previous.
+    kMismatch,    // The follower needs the entries after `received` again.
     kSuperseded,  // The follower has promised the later term given in `term`.
     kUnable,      // The follower currently cannot store entries.
   };
@@ -124,6 +143,9 @@ struct AppendReply {
   LogIndex base = 0;
   /// True if the follower needs each commit index at once, and not only with the next entry.
   bool awaits_commits = false;
+  /// The direct writes that the leader has not acknowledged, and the position after the last.
+  std::vector<DirectWrite> direct_writes = {};
+  DirectWriteMark direct_end = {};
 };
 
 /// An operation together with the bytes of its key and value.
@@ -142,21 +164,11 @@ struct OwnedOperation {
 /// Asks the leader of `term` to execute an operation or to handle a two-phase commit message. If
 /// the receiver is not `leader`, it relays the request to that node.
 struct ExecuteRequest {
-  enum class Purpose : uint8_t {
-    kExecute = 0,
-    /// Confirm a write that bypassed the log and that W replicas hold. `dot` is its version. The
-    /// reply sets Outcome::applied if the write took effect.
-    kConfirmWrite,
-    /// Repeat a SET through the log, because its version `dot` may have lost to one with a higher
-    /// timestamp. The leader does not repeat it if an atomic command has already read its value.
-    kRepeatSet,
-  };
   NodeId requester = 0;
   NodeId leader = 0;
   Term term = 0;
   RequestId id;
   uint32_t attempt = 0;
-  Purpose purpose = Purpose::kExecute;
   bool is_in_doubt = false;  // True if an earlier attempt may have been executed.
   /// The sequence number of a request from the same source that must execute first, or 0.
   Stamp after = 0;
@@ -166,7 +178,6 @@ struct ExecuteRequest {
   /// The number of replicas (W) that must store the entry, if that exceeds a majority.
   uint8_t replicas = 0;
   uint8_t synced = 0;  // The number of replicas (DW) that must sync the entry to disk.
-  Dot dot;
   /// The operation to execute. It is null in status queries, and in two-phase commit messages other
   /// than kRun.
   std::shared_ptr<const OwnedOperation> operation;

@@ -45,16 +45,11 @@ struct LoggedReply {
 };
 
 /// The point up to which a replica may have forgotten its request history. It cannot tell whether a
-/// request with a sequence number up to `requests` was executed, or whether an atomic command read
-/// a SET with a timestamp up to `sets`.
+/// request with a sequence number up to `requests` was executed.
 struct HistoryHorizon {
   Stamp requests = 0;
-  Stamp sets = 0;
 
-  void raise(const HistoryHorizon& other) {
-    requests = std::max(requests, other.requests);
-    sets = std::max(sets, other.sets);
-  }
+  void raise(const HistoryHorizon& other) { requests = std::max(requests, other.requests); }
   friend bool operator==(const HistoryHorizon&, const HistoryHorizon&) = default;
 };
 
@@ -148,9 +143,6 @@ struct LogEntry {
   bool must_sync = false;
   std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
   std::vector<LoggedReply> replies;
-  /// The versions of the SETs that bypassed the log and whose values this entry's requests read.
-  /// Such a SET has taken effect and must not be repeated.
-  std::vector<Dot> observed_sets;
   std::vector<PrepareRecord> prepared;
   /// The prepared transactions that this entry commits or aborts. The writes of the committed ones
   /// are in `effects`.
@@ -162,8 +154,8 @@ struct LogEntry {
 
   /// The approximate size in memory and on the wire.
   size_t bytes() const {
-    size_t total = sizeof(*this) + observed_sets.size() * sizeof(Dot) + effect_bytes(effects) +
-                   resolved.size() * sizeof(TransactionId) + fragment.bytes.size();
+    size_t total = sizeof(*this) + effect_bytes(effects) + resolved.size() * sizeof(TransactionId) +
+                   fragment.bytes.size();
     for (const PrepareRecord& record : prepared) {
       total += sizeof(record) + effect_bytes(record.effects);
     }
@@ -181,7 +173,7 @@ using SharedEntry = std::shared_ptr<const LogEntry>;
 /// The part of a log that has been dropped because a majority has durably applied it.
 struct LogBase {
   LogPosition position;  // The position of the last dropped entry.
-  /// The highest request sequence number and SET timestamp recorded in any dropped entry.
+  /// The highest request sequence number recorded in any dropped entry.
   HistoryHorizon horizon;
 
   friend bool operator==(const LogBase&, const LogBase&) = default;

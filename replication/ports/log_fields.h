@@ -19,7 +19,8 @@ void fields(auto& io, Of<RequestId> auto& id) {
 }
 
 void fields(auto& io, Of<HistoryHorizon> auto& horizon) {
-  io(horizon.requests, horizon.sets);
+  Stamp unused = 0;  // Part of the stored format.
+  io(horizon.requests, unused);
 }
 
 void fields(auto& io, Of<LogBase> auto& base) {
@@ -68,7 +69,8 @@ void fields(auto& io, Of<Fragment> auto& fragment) {
 void fields(auto& io, Of<LogEntry> auto& entry) {
   io(entry.position);
   io.varint(entry.previous_term);
-  io(entry.must_sync, entry.effects, entry.replies, entry.observed_sets);
+  std::vector<Dot> unused;  // Part of the stored format.
+  io(entry.must_sync, entry.effects, entry.replies, unused);
   io(entry.prepared, entry.resolved, entry.decisions);
   io.check([&] {
     return entry.position.index != 0 && entry.previous_term <= entry.position.term &&

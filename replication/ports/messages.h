@@ -84,6 +84,8 @@ struct Replicate {
   bool is_repair = false;
   DeltaHeader delta = {};             // A node that stores the record as a hint ignores this.
   const RelayRoute* route = nullptr;  // Null if the message is sent directly.
+  /// The id of a new write that the group's leader must see once a majority has it, or zero.
+  Dot direct = {};
 };
 
 enum class AckStatus : uint8_t {
@@ -112,8 +114,6 @@ struct ReplicateAck {
   Round round = 0;
   /// The latest election term that the replica had accepted when it merged the write.
   Term term = 0;
-  /// True if the replica was the leader of `term` and had applied all entries of earlier terms.
-  bool is_leader = false;
 };
 
 /// Asks for a key's digest, or its full state.

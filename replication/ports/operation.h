@@ -220,11 +220,8 @@ struct Operation {
   uint64_t expired_by_ms = 0;  // It is read and transmitted only for kRemoveExpiredFields.
   int64_t operand = 0;  // The client's number: the increment of INCRBY or the offset of SETRANGE.
   int64_t replicas_wanted = 0;  // How many other replicas a WAIT waits for.
-  /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
-  Stamp fence = 0;
-  Stamp stamp_above = 0;  // A SET that the leader repeats must get a higher timestamp than this.
-  Digest expected_digest = 0;  // An eviction applies only if the key still has this digest.
-  uint64_t forwarded_ms = 0;   // The cluster time at which a read was forwarded, or 0.
+  Digest expected_digest = 0;   // An eviction applies only if the key still has this digest.
+  uint64_t forwarded_ms = 0;    // The cluster time at which a read was forwarded, or 0.
   /// If this is a blocked client's retry, when the client first blocked (Await::since), which
   /// determines its place in the queue. Otherwise 0.
   uint64_t blocked_since = 0;
@@ -311,10 +308,9 @@ struct ElementCount {
   static void fields(auto& io, auto& self) { io.varint(self.total); }
 };
 
-/// Reports that a forwarded SET got a lower timestamp than a version that a replica already has.
-struct OvertakenSet {
-  Stamp newer_stamp = 0;
-  static void fields(auto& io, auto& self) { io(self.newer_stamp); }
+/// Keeps the numbers of the later kinds of detail, which are stored in logs.
+struct UnusedDetail {
+  static void fields(auto& /*io*/, auto& /*self*/) {}
 };
 
 /// The detail of Modification::kRemoveExpiredFields.
@@ -348,14 +344,12 @@ struct Outcome {
   bool is_abridged = false;
   /// True if a pop did not run, because one of its types::Command::priority_keys has elements.
   bool is_skipped = false;
-  /// True if a DPUT or DDEL has its quorum, but its group's leader may not have it yet.
-  bool needs_confirmation = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   /// With kWantEffects, the keyspace events that a types::Command has reported, one bit for each.
   uint64_t events = 0;
   int64_t integer = 0;  // The integer reply to a command such as DEL, INCR, APPEND or WAIT.
   /// The result that only one kind of request has. These share their space, as outcomes are many.
-  std::variant<std::monostate, VersionFingerprint, ElementCount, KeyUsage, OvertakenSet,
+  std::variant<std::monostate, VersionFingerprint, ElementCount, KeyUsage, UnusedDetail,
                FieldRemoval>
       detail;
   /// The memory that the write of a types::Command takes besides its arguments.

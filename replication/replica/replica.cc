@@ -265,6 +265,7 @@ void Replica::apply(NodeId from, const Replicate& message, const core::LocalKeyS
   task.ack = ack_of(message, {});
   task.written = incoming.state.highest_stamp();
   task.is_repair = message.is_repair;
+  task.direct = message.direct;
   describe_key(task, held);
   const auto updated = core_.updates.merge(
       message.key, held,
@@ -301,8 +302,7 @@ bool Replica::may_store_deferred(Task& task, const core::LocalKeyState& held) co
 /// Fills in the part of an acknowledgement that describes the key just before the write.
 void Replica::describe_key(Task& task, const core::LocalKeyState& held) const {
   task.ack = {task.ack.id, stored_status(task.key.partition()), task.ack.durability,
-              held.highest_dot()};
-  core_.logs->annotate(task.key.ref(), task.written, &task.ack);
+              std::max(held.highest_dot(), core_.logs->highest_logged(task.key.ref()))};
 }
 
 void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
@@ -312,6 +312,10 @@ void Replica::on_merged(Task& task, const core::Updated& updated, Now now) {
   if (updated.is_outdated) {
     // The sender retries, and then learns what has changed.
     return end_store(task, StoreStatus::kDone, {.id = task.ack.id, .status = AckStatus::kBehind});
+  }
+  if (!task.direct.is_zero() && updated.status != StoreStatus::kFailed) {
+    core_.logs->note_direct_write(task.key.ref(), task.direct, now);
+    task.ack.term = core_.logs->term_of(task.key.partition());
   }
   if (updated.before != updated.after) {
     core_.notifications.note_arrival(task.key.ref(), task.is_repair ? 0 : task.written, now);

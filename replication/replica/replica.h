@@ -71,6 +71,7 @@ class Replica {
     ActorId actor = 0;  // For a range read, the replica's actor when it was requested.
     ReplicateAck ack;
     Stamp written = 0;  // For a write, its highest timestamp.
+    Dot direct;         // See Replicate::direct.
     bool is_repair = false;
     bool is_early = false;  // True if a deferred delta turned out to lack its predecessors.
 

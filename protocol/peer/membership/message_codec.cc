@@ -69,7 +69,7 @@ void fields(auto& io, Of<membership::Refused> auto& refused) {
 }
 
 void fields(auto& io, Of<membership::ReleasedLog> auto& log) {
-  io(log.group, log.grouping, log.observed_sets);
+  io(log.group, log.grouping);
 }
 
 void fields(auto& io, Of<membership::ProgressReport> auto& report) {

@@ -4,7 +4,6 @@
 #include <iterator>
 #include <utility>
 
-#include "replication/atomic/forwarder.h"
 #include "replication/base/assert.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/outcome_bytes.h"
@@ -28,20 +27,6 @@ bool may_be_oversized(const Operation& operation) {
          operation.modification != Modification::kCommand;
 }
 
-/// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
-/// effect twice. If the first attempt was written, its timestamp is within kFenceWindow below
-/// `fence`. Repeating is safe if the key has not been written since that window began, or if it
-/// holds exactly the SET's value. A missing key may have had writes up to the timestamp `reaped`,
-/// whose tombstones have been removed.
-bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, Stamp reaped) {
-  if (std::max(head.highest_stamp(), head.never_written() ? reaped : 0) + kFenceWindow <= fence) {
-    return true;
-  }
-  return head.highest_stamp() <= fence && head.siblings.size() == 1 &&
-         head.siblings.front().type == kTypeString && head.siblings.front().value == set.value &&
-         head.siblings.front().expire_at_ms == set.expire_at_ms;
-}
-
 /// A migration drains the requests of clients, but the writes of maintenance can arrive later.
 /// Copying their result would supersede what the same writer has since written at the new location.
 bool maintains_closed_key(const Operation& operation, const membership::ClusterConfig& cluster) {
@@ -53,9 +38,9 @@ bool maintains_closed_key(const Operation& operation, const membership::ClusterC
 
 }  // namespace
 
-Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
-                   uint64_t time_ms)
-    : term_(context, log, std::move(has_promised), time_ms), decisions_(term_) {}
+Executor::Executor(LogContext& context, GroupLog& log, DirectWriteWatch& direct_writes,
+                   KeyChecks::IsEligible has_promised, uint64_t time_ms)
+    : term_(context, log, direct_writes, std::move(has_promised), time_ms), decisions_(term_) {}
 
 void Executor::reply(const Request& request, ExecuteReply::Status status) {
   const ExecuteRequest& message = request.message;
@@ -101,6 +86,9 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   arrived.arrived_us = now.mono_us;
   if (message.is_query()) {
     return reply(arrived, ExecuteReply::Status::kMissing);
+  }
+  if (message.step == nullptr || message.step->kind == TransactionStep::Kind::kLock) {
+    arrived.ticket = term_.direct_writes.admit(now);
   }
   if (message.step != nullptr) {
     // Only a transaction's first message creates its participant.
@@ -189,7 +177,8 @@ void Executor::run_concurrent(Now now) {
   for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
     Request& request = **next;
     const RequestScope scope(request.message.tag());
-    const bool is_executed = request.message.step != nullptr  ? run_step(request, now)
+    const bool is_executed = !term_.direct_writes.serve(request.ticket) ? false
+                             : request.message.step != nullptr          ? run_step(request, now)
                              : request.run != nullptr         ? run_procedure(request, now)
                              : request.large_write != nullptr ? finish_large_write(request)
                              : request.background             ? finish_background(request, now)
@@ -252,7 +241,7 @@ bool Executor::try_execute(Request& request, Now now) {
            now.mono_us > request.arrived_us + term_.context.request_timeout_us() / 2 &&
            complete(request, failure(OutcomeCode::kKeyInDoubt));
   }
-  if (is_procedure && term_.context.pause) {
+  if ((is_procedure && term_.context.pause) || !term_.direct_writes.serve(request.ticket)) {
     return false;
   }
   if (request.site_writes != nullptr) {
@@ -293,9 +282,6 @@ bool Executor::would_overtake_waiters(const Operation& operation) {
 bool Executor::answer_from_history(Request& request) {
   const RequestId& id = request.message.id;
   request.is_new = true;
-  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
-    return false;
-  }
   if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
     Outcome outcome;
     const bool is_kept = earlier->size() != 0 &&
@@ -325,29 +311,6 @@ bool Executor::load_declared_keys(Request& request, Now now) {
   return request.loaded_keys == keys.size();
 }
 
-/// Reconciles the request's key with a majority of replicas, and returns true once that has
-/// succeeded or failed. This fetches the write that the leader is asked to confirm, because a
-/// majority has already stored it.
-bool Executor::is_checked(Request& request, Now now) {
-  if (core::LocalKeyState stored; request.check == Check::kNotStarted &&
-                                  !request.message.dot.is_zero() &&
-                                  term_.core.store.peek(request.operation().key, &stored) &&
-                                  stored.state.context.covers(request.message.dot)) {
-    request.check = Check::kPassed;
-  }
-  if (request.check == Check::kNotStarted) {
-    request.check = Check::kRunning;
-    const auto then = [this, id = request.message.id](bool ok, Now) {
-      if (const auto waiting = requests_.find(id); waiting != requests_.end()) {
-        waiting->second.check = ok ? Check::kPassed : Check::kFailed;
-        term_.wake();
-      }
-    };
-    term_.working_set.check(request.operation().key, then, now);
-  }
-  return request.check != Check::kRunning;
-}
-
 /// Returns true if the request must wait because another request has locked its key. A write always
 /// queues for the lock. A read waits only if the lock holder may already have committed in another
 /// group, or may extend the TTL of a key that the read would report as expired.
@@ -373,13 +336,6 @@ bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
 
 bool Executor::run_operation(Request& request, Now now) {
   const Operation& operation = request.operation();
-  const ExecuteRequest::Purpose purpose = request.message.purpose;
-  // A DGET must see the DPUTs that were answered before they reached this leader.
-  const bool needs_check = purpose == ExecuteRequest::Purpose::kConfirmWrite ||
-                           (operation.kind == OpKind::kRead && operation.is_versioned());
-  if (needs_check && !is_checked(request, now)) {
-    return false;
-  }
   const bool is_atomic = operation.kind == OpKind::kModify;
   WorkingKey& key = term_.working_set.get(operation.key);
   if (awaits_lock(request, key, now)) {
@@ -398,7 +354,7 @@ bool Executor::run_operation(Request& request, Now now) {
           key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now)) {
     return false;
   }
-  if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
+  if (key.phase == WorkingKey::Phase::kFailed) {
     request.awaits_repair = damage.is_repairing(operation.key.hash);
     return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
   }
@@ -407,11 +363,8 @@ bool Executor::run_operation(Request& request, Now now) {
     return instead && complete(request, std::move(instead));
   }
   ++term_.core.metrics.leader_requests;
-  if (operation.kind == OpKind::kRead) {
-    return run_read(request, key, now);
-  }
-  return purpose == ExecuteRequest::Purpose::kExecute ? run_write(request, operation, key, 0, now)
-                                                      : order_plain_write(request, key, now);
+  return operation.kind == OpKind::kRead ? run_read(request, key, now)
+                                         : run_write(request, key, now);
 }
 
 /// Returns true if a pop must not run, because one of its Command::priority_keys may have
@@ -482,39 +435,8 @@ bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
   return false;
 }
 
-/// Confirms or repeats a write that bypassed the log, so that it is ordered with the atomic
-/// commands on its key. The write has already taken effect if an atomic command has read it. For a
-/// confirmation, it is also enough that the write is the key's latest.
-bool Executor::order_plain_write(Request& request, WorkingKey& key, Now now) {
-  const Dot& dot = request.message.dot;
-  Outcome outcome;
-  outcome.dot = dot;
-  outcome.applied = term_.working_set.has_observed(dot);
-  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
-    outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
-    return complete(request, std::move(outcome));
-  }
-  if (outcome.applied) {
-    return complete(request, std::move(outcome));
-  }
-  // If the dot has no actor, the SET's exact version is unknown, and `dot.stamp` is only an upper
-  // bound on its timestamp.
-  const bool is_safe =
-      dot.actor == 0 ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
-                                           term_.core.round_marks.stamp_floor(key.name.partition()))
-                     : dot.stamp > term_.log.set_horizon();
-  if (!is_safe) {
-    // Repeating the SET might apply it twice, so report that nothing was written.
-    outcome.dot = {};
-    return complete(request, std::move(outcome));
-  }
-  Operation set = request.operation();
-  const Stamp above = std::max(dot.stamp, std::exchange(set.stamp_above, 0));
-  return run_write(request, set, key, above, now);
-}
-
-bool Executor::run_write(Request& request, const Operation& operation, WorkingKey& key, Stamp above,
-                         Now now) {
+bool Executor::run_write(Request& request, WorkingKey& key, Now now) {
+  const Operation& operation = request.operation();
   KINDRED_ASSERT(!key.is_open, "Only the holder of its lock writes an open key.");
   KINDRED_ASSERT(key.lock.holder == nullptr || key.lock.holder == request.lock.get(),
                  "A write waits while another request has locked its key.");
@@ -525,8 +447,7 @@ bool Executor::run_write(Request& request, const Operation& operation, WorkingKe
   if (maintains_closed_key(operation, term_.core.topology.cluster())) {
     return complete(request, Outcome{});
   }
-  types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
-  staging.stamp_above = std::max(staging.stamp_above, above);
+  const types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   // A key that is already in the batch is changed in place, unless the write may have to be undone.
   const bool needs_snapshot = !key.is_in_batch || may_be_oversized(operation);
   types::StagedKey changed = needs_snapshot ? key.current : std::move(key.current);
@@ -625,7 +546,6 @@ bool Executor::finish_large_write(Request& request) {
   if (operation.kind == OpKind::kModify) {
     term_.working_set.note_read(key);
   }
-  key.unobserved_set = {};
   return complete(request, std::nullopt);
 }
 
@@ -764,8 +684,7 @@ Executor::Batch Executor::seal(Now now) {
   entry.previous_term = last.term;
   term_.working_set.seal(&entry);
   OpenBatch batch = std::exchange(term_.batch, {});
-  const bool is_logged = !entry.effects.empty() || !entry.observed_sets.empty() ||
-                         batch.has_records() || batch.has_large_write ||
+  const bool is_logged = !entry.effects.empty() || batch.has_records() || batch.has_large_write ||
                          term_.fragments.has_bytes_left();
   merge_effects(std::move(batch.committed), &entry.effects);
   entry.prepared = std::move(batch.prepared);
@@ -779,7 +698,7 @@ Executor::Batch Executor::seal(Now now) {
     if (!term_.log.entries().has_uncommitted()) {
       being_logged_ = {};
     }
-    being_logged_.add(entry.replies, {}, now);
+    being_logged_.add(entry.replies, now);
   }
   for (const RequestId& id : open_) {
     Request& request = requests_.at(id);
@@ -794,7 +713,7 @@ Executor::Batch Executor::seal(Now now) {
         {id, request.message.finished_below, logged_outcome(request, is_logged)});
   }
   if (!is_logged) {
-    unlogged_.add(entry.replies, {}, now);
+    unlogged_.add(entry.replies, now);
   }
   return {is_logged ? seal_entry(entry) : nullptr, std::exchange(open_, {})};
 }

@@ -30,8 +30,8 @@ class Executor {
   };
 
   /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
-           uint64_t time_ms);
+  Executor(LogContext& context, GroupLog& log, DirectWriteWatch& direct_writes,
+           KeyChecks::IsEligible has_promised, uint64_t time_ms);
 
   /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
   /// to `from` with the message id `transfer`.
@@ -90,16 +90,13 @@ class Executor {
 
  private:
   enum class Phase : uint8_t { kQueued, kExecuted, kSealed };
-  enum class Check : uint8_t { kNotStarted, kRunning, kPassed, kFailed };
   struct Request {
     ExecuteRequest message;
     NodeId reply_to = 0;
     MessageId transfer = 0;
     uint64_t arrived_us = 0;
     Phase phase = Phase::kQueued;
-    /// For a kConfirmWrite request, the progress of reconciling its key with a majority of
-    /// replicas.
-    Check check = Check::kNotStarted;
+    DirectWriteWatch::Ticket ticket = 0;  // It is 0 for a message that uses no new key.
     /// True once the request history has been searched for an earlier execution.
     bool is_new = false;
     /// True if the request has had to wait for a lock, the disk or another group, and so moves
@@ -142,9 +139,7 @@ class Executor {
   [[nodiscard]] bool answer_from_history(Request& request);
   [[nodiscard]] bool run_operation(Request& request, Now now);
   [[nodiscard]] bool run_read(Request& request, WorkingKey& key, Now now);
-  [[nodiscard]] bool order_plain_write(Request& request, WorkingKey& key, Now now);
-  [[nodiscard]] bool run_write(Request& request, const Operation& operation, WorkingKey& key,
-                               Stamp above, Now now);
+  [[nodiscard]] bool run_write(Request& request, WorkingKey& key, Now now);
   [[nodiscard]] bool accept_write(Request& request, WorkingKey& key, types::StagedKey changed,
                                   Outcome outcome, bool has_base, Now now);
   [[nodiscard]] bool finish_background(Request& request, Now now);
@@ -160,7 +155,6 @@ class Executor {
   [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
                                                                Now now);
   StepResult answer_inquiry(const TransactionStep& step);
-  [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
   void open_key(Request& request, WorkingKey& key, Now now);
   bool has_priority_keys(const Operation& operation, Now now, std::optional<Outcome>* outcome);

@@ -75,13 +75,13 @@ void Leader::start_executor() {
   if (!executor_ && log_.can_execute()) {
     actors_ = log_.actors();
     executor_.emplace(
-        context_, log_, [this](NodeId peer) { return followers_.has_promised(peer); },
-        first_time_ms_);
+        context_, log_, direct_writes_,
+        [this](NodeId peer) { return followers_.has_promised(peer); }, first_time_ms_);
   }
 }
 
 bool Leader::awaits_majority() const {
-  return log_.entries().has_uncommitted() || in_flight_ != 0;
+  return log_.entries().has_uncommitted() || in_flight_ != 0 || direct_writes_.awaits_reports();
 }
 
 /// Returns true if a majority has stored the log up to the batch and has answered its leadership
@@ -94,6 +94,7 @@ bool Leader::is_replicated(const SealedBatch& batch) const {
 
 void Leader::advance_window(Now now) {
   while (in_flight_ != 0 && is_replicated(batches_[batches_.size() - in_flight_])) {
+    direct_writes_.confirm_uses(batches_[batches_.size() - in_flight_].uses);
     progress_us_ = --in_flight_ == 0 ? progress_us_ : now.mono_us;
   }
   drop_answered();
@@ -145,6 +146,7 @@ void Leader::run(Now now) {
   log_.save();
   commit(now);
   advance_window(now);
+  direct_writes_.take_reports();
   log_.apply(now);
   truncate();
   release_departed(now);
@@ -157,6 +159,9 @@ void Leader::run(Now now) {
       seal(now);
     }
   }
+  const bool was_waiting = awaits_majority();
+  direct_writes_.request_reports();
+  progress_us_ = !was_waiting && awaits_majority() ? now.mono_us : progress_us_;
   // Followers that await the commit index get it before the replies are sent. A client's next read
   // there would otherwise have to wait for it.
   followers_.send(now);
@@ -319,7 +324,8 @@ void Leader::seal(Now now) {
     probe = followers_.request_confirmation();
   }
   batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe, now.mono_us,
-                      executor_->working_set().read_durability().seal(now), bytes});
+                      executor_->working_set().read_durability().seal(now), bytes,
+                      direct_writes_.use_count()});
   progress_us_ = in_flight_++ == 0 ? now.mono_us : progress_us_;
   // Run again, because queued requests can now fill a new batch, and a leader without followers can
   // commit immediately.
@@ -444,7 +450,7 @@ bool Leader::can_continue(Now now) const {
   if (executor_ && (!log_.can_execute() || actors_ != log_.actors())) {
     return false;
   }
-  if (executor_ && executor_->working_set().has_failed()) {
+  if (direct_writes_.has_failed() || (executor_ && executor_->working_set().has_failed())) {
     return false;
   }
   const uint64_t waited_us = now.mono_us - progress_us_;
@@ -468,7 +474,8 @@ bool Leader::is_progressing(Now now) const {
 }
 
 bool Leader::is_idle() const {
-  return followers_.is_idle() && (!executor_ || executor_->is_idle());
+  return followers_.is_idle() && !direct_writes_.awaits_reports() &&
+         (!executor_ || executor_->is_idle());
 }
 
 }  // namespace kindred::atomic

@@ -40,6 +40,7 @@ class Leader {
   Executor* executor() { return executor_ ? &*executor_ : nullptr; }
   const Executor* executor() const { return executor_ ? &*executor_ : nullptr; }
   FollowerProgress& followers() { return followers_; }
+  DirectWriteWatch& direct_writes() { return direct_writes_; }
 
  private:
   struct SealedBatch {
@@ -51,6 +52,7 @@ class Leader {
     uint64_t sealed_us = 0;
     uint64_t reads = 0;  // The batch's number in ReadDurability.
     size_t bytes = 0;    // The size of its log entry.
+    uint64_t uses = 0;   // DirectWriteWatch::use_count() when it was sealed.
   };
 
   void start_executor();
@@ -78,6 +80,7 @@ class Leader {
   LogContext& context_;
   GroupLog& log_;
   FollowerProgress followers_;
+  DirectWriteWatch direct_writes_{followers_};
   std::optional<Executor> executor_;
   /// The batches that are in flight or have unanswered requests, oldest first.
   std::deque<SealedBatch> batches_;

@@ -51,12 +51,13 @@ bool is_large_operation(const core::ShardCore& core, const Operation& operation,
 
 }  // namespace
 
-TermState::TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
-                     uint64_t time_ms)
+TermState::TermState(LogContext& shared, GroupLog& group_log, DirectWriteWatch& watch,
+                     KeyChecks::IsEligible has_promised, uint64_t time_ms)
     : context(shared),
       core(shared.core),
       log(group_log),
-      working_set(shared, group_log, std::move(has_promised)),
+      direct_writes(watch),
+      working_set(shared, group_log, watch, std::move(has_promised)),
       resolve_(types::resolve_by(core.ports)),
       time_ms_(time_ms) {}
 

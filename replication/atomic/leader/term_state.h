@@ -45,8 +45,8 @@ struct OpenBatch {
 class TermState {
  public:
   /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
-            uint64_t time_ms);
+  TermState(LogContext& shared, GroupLog& group_log, DirectWriteWatch& watch,
+            KeyChecks::IsEligible has_promised, uint64_t time_ms);
 
   uint16_t group() const { return log.group(); }
   void wake() { context.wake(group()); }
@@ -76,6 +76,7 @@ class TermState {
   LogContext& context;
   core::ShardCore& core;
   GroupLog& log;
+  DirectWriteWatch& direct_writes;
   WorkingSet working_set;
   MergedChanges merged_changes{context};
   OpenBatch batch;

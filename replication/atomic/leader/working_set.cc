@@ -108,13 +108,14 @@ void LockOwner::release(KeyLock& lock) {
   }
 }
 
-WorkingSet::WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised)
-    : context_(context), log_(log), has_promised_(std::move(has_promised)) {
-  merges_needed_ = majority_size(context.core, log.group()) - 1;
-  if (merges_needed_ != 0) {
-    const auto partitions = context.core.topology.partitions_of(log.group());
-    unmerged_.assign(partitions.begin(), partitions.end());
-  }
+WorkingSet::WorkingSet(LogContext& context, GroupLog& log, DirectWriteWatch& direct_writes,
+                       KeyChecks::IsEligible has_promised)
+    : context_(context),
+      log_(log),
+      direct_writes_(direct_writes),
+      has_promised_(std::move(has_promised)),
+      merges_needed_(majority_size(context.core, log.group()) - 1) {
+  follow_generation();
   log_.use_results(std::bind_front(&WorkingSet::result_of, this));
 }
 
@@ -223,7 +224,36 @@ bool WorkingSet::gather(WorkingKey& key, Now now) {
   return waits && key.phase == WorkingKey::Phase::kLoading;
 }
 
+/// Merges the partitions again if a follower may hold direct writes that it has not named.
+void WorkingSet::follow_generation() {
+  if (std::exchange(generation_, direct_writes_.generation()) != direct_writes_.generation() &&
+      merges_needed_ != 0) {
+    const auto partitions = context_.core.topology.partitions_of(log_.group());
+    unmerged_.assign(partitions.begin(), partitions.end());
+    merges_.restart();
+  }
+}
+
+/// Returns true if the key must be reconciled with a majority before the current request uses it.
+bool WorkingSet::may_lack_writes(WorkingKey& key) {
+  if (key.phase == WorkingKey::Phase::kReady && direct_writes_.misses(key.name.hash())) {
+    direct_writes_.note_present(key.name.hash(), key.current.head().context);
+  }
+  return direct_writes_.misses(key.name.hash()) ||
+         ((key.phase == WorkingKey::Phase::kUnloaded || key.checked_in != generation_) &&
+          !unmerged_.empty() && merges_missing(key.name.partition()) != 0);
+}
+
 bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
+  follow_generation();
+  const bool is_ready = load_if_needed(key, use, now);
+  if (is_ready) {
+    direct_writes_.note_use(key.name.hash());
+  }
+  return is_ready;
+}
+
+bool WorkingSet::load_if_needed(WorkingKey& key, Use use, Now now) {
   if (key.phase == WorkingKey::Phase::kUnloaded && !log_.are_sources_released()) {
     return false;  // The key's former group may still write it.
   }
@@ -235,11 +265,17 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
       gather(key, now)) {
     return false;
   }
-  if (key.phase == WorkingKey::Phase::kUnloaded) {
-    KINDRED_ASSERT(context_.core.topology.log_group(key.name.partition()) == log_.group(),
-                   "A leader loads only the keys of its group.");
-    merges_missing(key.name.partition()) == 0 ? load(key, now) : check_and_load(key, now);
-  } else if (key.phase == WorkingKey::Phase::kReleased) {
+  if (key.phase == WorkingKey::Phase::kLoading || key.phase == WorkingKey::Phase::kFailed) {
+    return key.phase == WorkingKey::Phase::kFailed;
+  }
+  KINDRED_ASSERT(context_.core.topology.log_group(key.name.partition()) == log_.group(),
+                 "A leader loads only the keys of its group.");
+  if (may_lack_writes(key)) {
+    if (key.is_open || has_unapplied_effects(key)) {
+      return false;
+    }
+    check_and_load(key, now);
+  } else if (key.phase != WorkingKey::Phase::kReady) {
     load(key, now);
   }
   if (use == Use::kAtomic && unsaved_bytes_of(key) > kUnsavedBytesMax &&
@@ -306,8 +342,6 @@ void WorkingSet::note_local_writes(WorkingKey& key, const CausalContext& stored)
   if (std::ranges::all_of(stored.vector(), is_own) && stored.dots().empty()) {
     return;
   }
-  const Dot& floor = key.current.head().floor;
-  key.unobserved_set = is_own(floor) ? Dot{} : floor;
   key.is_unsure = !key.current.is_large() && key.current.value_bytes() <= kLoggedKeyBytesMax;
   key.unsecured = key.is_unsure ? CausalContext() : stored;
   if (key.is_in_batch) {
@@ -341,17 +375,15 @@ void WorkingSet::release_applied() {
   std::erase_if(to_release_, [](const WorkingKey* key) { return !key->awaits_release; });
 }
 
-void WorkingSet::check(const KeyRef& key, KeyChecks::Callback then, Now now) {
-  auto on_result = [this, then = std::move(then)](bool ok, Now later) {
-    failing_until_us_ = ok ? 0 : later.mono_us + context_.request_timeout_us();
-    then(ok, later);
-  };
-  context_.key_checks.start(this, key, has_promised_, std::move(on_result), now);
-}
-
 void WorkingSet::check_and_load(WorkingKey& key, Now now) {
   key.phase = WorkingKey::Phase::kLoading;
-  const auto then = [this, &key](bool ok, Now later) {
+  const auto then = [this, &key, generation = generation_, ticket = direct_writes_.last_ticket()](
+                        bool ok, Now later) {
+    failing_until_us_ = ok ? 0 : later.mono_us + context_.request_timeout_us();
+    if (ok) {
+      key.checked_in = generation;
+      direct_writes_.note_checked(key.name.hash(), ticket);
+    }
     key.is_checked = ok;
     key.checked_us = later.mono_us;
     key.phase = WorkingKey::Phase::kFailed;
@@ -359,7 +391,7 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
     // key then stays failed, and the leader resigns.
     ok && !has_unapplied_effects(key) ? load(key, later) : context_.wake(log_.group());
   };
-  check(key.name.ref(), then, now);
+  context_.key_checks.start(this, key.name.ref(), has_promised_, then, now);
 }
 
 void WorkingSet::load(WorkingKey& key, Now now) {
@@ -398,7 +430,6 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) {
   // those have no atomicity guarantee.
   const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
   key.is_unsure = is_foreign && !is_at_majority;
-  key.unobserved_set = is_foreign && head.floor.actor != own ? head.floor : Dot{};
 }
 
 void WorkingSet::on_key_changed(const KeyRef& name) {
@@ -411,9 +442,6 @@ void WorkingSet::note_read(WorkingKey& key) {
   if (!key.unsecured.empty()) {
     read_durability_.add(key.name.ref(), std::exchange(key.unsecured, {}));
   }
-  if (!key.unobserved_set.is_zero()) {
-    observed_sets_.push_back(std::exchange(key.unobserved_set, {}));
-  }
   if (key.is_unsure) {
     note_write(key);
   }
@@ -422,7 +450,6 @@ void WorkingSet::note_read(WorkingKey& key) {
 
 void WorkingSet::note_write(WorkingKey& key) {
   KINDRED_ASSERT(key.phase == WorkingKey::Phase::kReady, "Only a loaded key is written.");
-  key.unobserved_set = {};
   if (!std::exchange(key.is_in_batch, true)) {
     key.base = key.current;
     batch_.push_back(&key);
@@ -438,14 +465,6 @@ void WorkingSet::note_large_write(WorkingKey& key, types::StagedKey changed, Log
   if (unsaved_bytes_of(key) > 0) {
     release_later(key);
   }
-}
-
-bool WorkingSet::has_observed(const Dot& set) const {
-  bool is_found = log_.has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
-  log_.for_each_unapplied([&](const LogEntry& entry) {
-    is_found = is_found || std::ranges::count(entry.observed_sets, set) > 0;
-  });
-  return is_found;
 }
 
 OutcomeCode WorkingSet::size_error(size_t bytes) const {
@@ -478,7 +497,6 @@ bool WorkingSet::encode_effects() {
 
 void WorkingSet::seal(LogEntry* entry) {
   KINDRED_ASSERT(is_sealing(), "A batch is sealed after its effects are encoded.");
-  entry->observed_sets = std::exchange(observed_sets_, {});
   entry->effects = encoder_->take();
   encoder_.reset();
   for (WorkingKey* key : batch_) {
@@ -494,17 +512,20 @@ void WorkingSet::seal(LogEntry* entry) {
 }
 
 bool WorkingSet::merges_early() const {
-  return log_.distance_us() != 0 && std::ranges::any_of(unmerged_, [this](uint16_t partition) {
-           const auto is_left = [&](NodeId peer) {
-             return has_promised_(peer) &&
-                    !merges_.has_ended(partition, peer, kEarlyMergeAttemptsMax);
-           };
-           return merges_missing(partition) != 0 &&
-                  std::ranges::any_of(context_.core.topology.others_up(partition), is_left);
-         });
+  return log_.distance_us() != 0 &&
+         (generation_ != direct_writes_.generation() ||
+          std::ranges::any_of(unmerged_, [this](uint16_t partition) {
+            const auto is_left = [&](NodeId peer) {
+              return has_promised_(peer) &&
+                     !merges_.has_ended(partition, peer, kEarlyMergeAttemptsMax);
+            };
+            return merges_missing(partition) != 0 &&
+                   std::ranges::any_of(context_.core.topology.others_up(partition), is_left);
+          }));
 }
 
 void WorkingSet::merge_partitions(Now now) {
+  follow_generation();
   if (unmerged_.empty() || now.mono_us < merge_at_us_ || !log_.are_sources_released()) {
     return;
   }

@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "replication/atomic/leader/direct_write_watch.h"
 #include "replication/atomic/leader/effect_encoder.h"
 #include "replication/atomic/leader/key_checks.h"
 #include "replication/atomic/log/group_log.h"
@@ -103,8 +104,8 @@ struct WorkingKey {
   /// The key's state before the current batch. It is valid only if `is_in_batch` is set.
   types::StagedKey base;
   LogIndex logged_in = 0;  // The index of the last log entry that wrote the key.
-  /// The version of a SET that bypassed the log and that no atomic command has read yet, or zero.
-  Dot unobserved_set;
+  /// The DirectWriteWatch::generation() in which the last successful reconciliation began.
+  uint64_t checked_in = 0;
   uint64_t checked_us = 0;  // When the last attempt to reconcile the key with a majority ended.
   /// For a large key with local scope, the loaded writes that a majority may lack, until an atomic
   /// command reads them.
@@ -139,7 +140,8 @@ class WorkingSet {
     kAtomic,  // An atomic command. The state that it reads must become as durable as its result.
   };
 
-  WorkingSet(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised);
+  WorkingSet(LogContext& context, GroupLog& log, DirectWriteWatch& direct_writes,
+             KeyChecks::IsEligible has_promised);
   WorkingSet(const WorkingSet&) = delete;
   WorkingSet& operator=(const WorkingSet&) = delete;
   ~WorkingSet();
@@ -164,9 +166,7 @@ class WorkingSet {
   /// Makes release_applied() drop the key's state as soon as possible.
   void release_later(WorkingKey& key);
   const WorkingKey* find(const KeyRef& key) const;
-  /// Reconciles the stored key with a majority. `then` may be called within this call.
-  void check(const KeyRef& key, KeyChecks::Callback then, Now now);
-  /// Returns true if the latest check() failed less than one request timeout ago.
+  /// Returns true if the latest reconciliation of a key failed less than one request timeout ago.
   bool are_checks_failing(Now now) const { return now.mono_us < failing_until_us_; }
   void on_key_changed(const KeyRef& key);
 
@@ -178,9 +178,6 @@ class WorkingSet {
   /// Gives the key the result of a LargeWrite, whose effect the entry at `index` will hold. The key
   /// is not ready again until that entry is applied.
   void note_large_write(WorkingKey& key, types::StagedKey changed, LogIndex index);
-  /// Returns true if an atomic command is known to have read the value of the SET with this
-  /// version.
-  bool has_observed(const Dot& set) const;
   /// Returns why a write of this size cannot be logged and stored, or kOk.
   OutcomeCode size_error(size_t bytes) const;
   /// Encodes the current batch's writes for seal(). Returns false while a background thread is
@@ -190,7 +187,7 @@ class WorkingSet {
   bool is_sealing() const { return encoder_.has_value(); }
   /// Returns true if the batch cannot be logged, because a page could not be read.
   bool has_failed() const { return encoder_ && encoder_->has_failed(); }
-  /// Closes the current batch, and moves its writes and the list of SETs that it read into `entry`.
+  /// Closes the current batch, and moves its writes into `entry`.
   /// The caller must have set `entry->position`.
   void seal(LogEntry* entry);
 
@@ -233,6 +230,9 @@ class WorkingSet {
   bool has_unapplied_effects(const WorkingKey& key) const;
   bool gather(WorkingKey& key, Now now);
   KeyChecks::Sources sloppy_sources(uint16_t partition, Now now);
+  void follow_generation();
+  bool may_lack_writes(WorkingKey& key);
+  bool load_if_needed(WorkingKey& key, Use use, Now now);
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
   void take_loaded(WorkingKey& key, core::LocalKeyState& held);
@@ -241,6 +241,7 @@ class WorkingSet {
 
   LogContext& context_;
   GroupLog& log_;
+  DirectWriteWatch& direct_writes_;
   const KeyChecks::IsEligible has_promised_;
 
   ReadDurability read_durability_{context_, log_};
@@ -249,11 +250,10 @@ class WorkingSet {
   std::vector<WorkingKey*> to_release_;
   /// Encodes the batch's writes. It is set between encode_effects() and seal().
   std::optional<EffectEncoder> encoder_;
-  /// The SETs that bypassed the log and whose values the current batch has read.
-  std::vector<Dot> observed_sets_;
   std::unordered_map<uint16_t, SloppySources> sloppy_;
   PartitionMerges merges_{context_, log_.group(), timing::kBackgroundResendUs};
-  size_t merges_needed_ = 0;
+  const size_t merges_needed_;
+  uint64_t generation_ = 0;  // The DirectWriteWatch::generation() in which `merges_` restarted.
   std::vector<uint16_t> unmerged_;  // The partitions that had merges missing at the last pass.
   uint64_t merge_at_us_ = 0;
   uint64_t evict_at_us_ = 0;

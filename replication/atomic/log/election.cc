@@ -199,7 +199,7 @@ void Election::adopt_votes(Now now) {
     if (vote.status != VoteReply::Status::kGranted) {
       continue;
     }
-    log_.history().add(vote.replies, vote.observed_sets, now);
+    log_.history().add(vote.replies, now);
     log_.history().forget(vote.horizon);
     const LogPosition last =
         vote.entries.empty() ? vote.base.position : vote.entries.back()->position;
@@ -221,7 +221,7 @@ void Election::adopt_votes(Now now) {
     // requests may be incomplete. Treat all earlier requests as forgotten, so that none of them is
     // executed twice.
     const Stamp present = stamp_at_ms(now.cluster_ms + 2ULL * context_.core.clock_error_ms());
-    log_.history().forget({present, present});
+    log_.history().forget({present});
   }
 }
 

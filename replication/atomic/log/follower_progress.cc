@@ -46,14 +46,26 @@ FollowerProgress::Follower* FollowerProgress::find(NodeId node) {
   return const_cast<Follower*>(std::as_const(*this).find(node));
 }
 
-void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) {
+DirectWriteMark FollowerProgress::direct_mark(NodeId node) const {
+  const Follower* follower = find(node);
+  return follower != nullptr ? follower->direct_mark : DirectWriteMark();
+}
+
+void FollowerProgress::acknowledge(NodeId node, const DirectWriteMark& mark) {
+  if (Follower* follower = find(node); follower != nullptr) {
+    follower->direct_mark = mark;
+  }
+}
+
+void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, bool is_trusted, Now now) {
   Follower* follower = find(from);
   if (follower == nullptr || reply.received > log_.entries().last().index) {
     return;
   }
   AppendReply& known = follower->known;
   const AppendReply before = std::exchange(known, reply);
-  known.probe = std::max(before.probe, reply.probe);
+  known.probe = std::max(before.probe, is_trusted ? reply.probe : 0);
+  follower->is_trusted = is_trusted;
   // Replies may be reordered, so keep the highest indexes seen. A follower's progress can really
   // decrease only if it has lost data.
   if (!reply.is_recovering) {
@@ -167,6 +179,7 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
   }
   last_probe_ += is_probe ? 1 : 0;
   boost::container::small_vector<NodeId, 4> targets;
+  boost::container::small_vector<DirectWriteMark, 1> marks;
   for (Follower& one : followers_) {
     if (&one == &follower || (site != core::kLocalSite && sites.of(one.node) == site &&
                               one.sent == sent && context_.core.peers.is_reachable(one.node))) {
@@ -178,6 +191,7 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
         one.large_messages.push_back({transfer_, previous, one.sent});
       }
       targets.push_back(one.node);
+      marks.push_back(one.direct_mark);
     }
   }
   std::vector<PartitionRounds> rounds = log_.rounds_for(unsent);
@@ -185,7 +199,8 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       {targets.data(), targets.size()}, log_.group(),
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
                     entries.position_of(previous), follower.announced, std::move(unsent),
-                    log_.can_execute(), log_.release() != nullptr, std::move(rounds)},
+                    log_.can_execute(), log_.release() != nullptr, std::move(rounds),
+                    is_checking_ || entries.last().index <= term_start(), std::move(marks)},
       transfer_, now);
 }
 
@@ -223,7 +238,7 @@ bool FollowerProgress::is_confirmed(uint64_t probe) const {
 
 bool FollowerProgress::is_reachable() const {
   return majority(true, [this](const Follower& one) {
-    return context_.core.peers.is_reachable(one.node) &&
+    return context_.core.peers.is_reachable(one.node) && one.is_trusted &&
            one.known.status != AppendReply::Status::kUnable;
   });
 }

@@ -17,7 +17,13 @@ class FollowerProgress {
 
   /// The index of the first entry of this term.
   LogIndex term_start() const { return inherited_.index + 1; }
-  void on_reply(NodeId from, const AppendReply& reply, Now now);
+  /// Unless `is_trusted`, the reply does not confirm that this node leads.
+  void on_reply(NodeId from, const AppendReply& reply, bool is_trusted, Now now);
+  /// Returns how much of the follower's list of direct writes this leader has acknowledged.
+  DirectWriteMark direct_mark(NodeId node) const;
+  void acknowledge(NodeId node, const DirectWriteMark& mark);
+  /// Sets AppendRequest::is_checked for the entries of requests.
+  void set_checking(bool is_checking) { is_checking_ = is_checking; }
   /// Makes the next send() request a reply from the follower, which may have missed earlier
   /// messages.
   void contact(NodeId node);
@@ -59,6 +65,8 @@ class FollowerProgress {
     /// True if the follower precedes this node in the group's replica list, and so should lead.
     bool is_preferred = false;
     AppendReply known = {};
+    DirectWriteMark direct_mark = {};
+    bool is_trusted = true;  // As passed to the last on_reply().
     LogIndex sent = 0;
     LogIndex announced = 0;  // The last commit index sent to the follower.
     uint64_t probed = 0;     // The last AppendRequest::probe number sent to the follower.
@@ -91,6 +99,7 @@ class FollowerProgress {
   std::vector<Follower> followers_;  // The other replicas, most preferred leader first.
   uint64_t last_probe_ = 0;
   uint64_t confirmation_ = 0;
+  bool is_checking_ = false;
   LogIndex committed_ = 0;  // The commit index as of the last send(), and when it was reached.
   uint64_t committed_us_ = 0;
 };

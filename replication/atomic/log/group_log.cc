@@ -84,7 +84,7 @@ std::vector<PartitionRounds> GroupLog::rounds_for(std::span<const SharedEntry> e
 
 void GroupLog::note_release(const LogBase& base, Now now) {
   if (release() == nullptr) {
-    release_ = {group_, context_.core.topology.log_groups().epoch, base.horizon.sets};
+    release_ = {group_, context_.core.topology.log_groups().epoch};
     released_through_ = base.position.index;
     const core::Topology& topology = context_.core.topology;
     const uint64_t retries_us =
@@ -116,39 +116,6 @@ bool GroupLog::are_sources_released() const {
     const GroupLog* log = context_.find_log(source);
     return log != nullptr && log->release() != nullptr;
   });
-}
-
-bool GroupLog::has_observed(const Dot& set) const {
-  return history_.has_observed(set) ||
-         std::ranges::any_of(first_config_.sources, [&](uint16_t source) {
-           const GroupLog* log = context_.find_log(source);
-           return log != nullptr && log->history_.has_observed(set);
-         });
-}
-
-/// Returns the timestamp up to which this replica's history may lack the SETs that were read on the
-/// partitions that the log has released.
-Stamp GroupLog::released_set_horizon() const {
-  const Stamp highest = release()->observed_sets;
-  return entries_.committed().index < released_through_
-             ? highest
-             : std::min(highest, std::max(history_.horizon().sets, skipped_sets_));
-}
-
-Stamp GroupLog::set_horizon() const {
-  KINDRED_ASSERT(are_sources_released(), "No request is executed before the sources are released.");
-  KINDRED_ASSERT(grouping_ == context_.core.topology.log_groups().epoch,
-                 "A change of the groups ends every term.");
-  Stamp horizon = std::max(history_.horizon().sets, first_config_.observed_sets);
-  for (const uint16_t source : first_config_.sources) {
-    // If the release is unknown here, the transfer has ended, and the configuration has its
-    // horizon.
-    const GroupLog* log = context_.find_log(source);
-    horizon =
-        std::max(horizon, log != nullptr && log->release() != nullptr ? log->released_set_horizon()
-                                                                      : config().observed_sets);
-  }
-  return horizon;
 }
 
 LogIndex GroupLog::stored() const {
@@ -186,10 +153,6 @@ void GroupLog::make_promise(Term term, NodeId leader) {
     open_gap({{.term = term}});  // The mark is stored together with the promise.
   }
   promise_ = {term, leader, context_.core.topology.epoch(group_)};
-  if (const uint64_t grouping = context_.core.topology.log_groups().epoch; grouping_ != grouping) {
-    grouping_ = grouping;
-    first_config_ = config();
-  }
 }
 
 void GroupLog::append(SharedEntry entry) {
@@ -203,7 +166,7 @@ void GroupLog::commit_through(LogIndex index, Now now) {
   while (entries_.committed().index < index) {
     const SharedEntry& entry = entries_.commit_next();
     transactions_.add(entry);
-    history_.add(entry->replies, entry->observed_sets, now);
+    history_.add(entry->replies, now);
     applier_.push(entry);
   }
 }
@@ -298,7 +261,6 @@ void GroupLog::advance_base(const AppendRequest& other, Now now) {
   if (entries_.last().index == 0 || !partitions().are_all_serving) {
     history_.forget(other.base.horizon);
   }
-  skipped_sets_ = std::max(skipped_sets_, other.base.horizon.sets);
   // This replica cannot tell whether the writes that it now discards were committed. If they were,
   // it may have counted towards their quorum, and a read may ask no other replica that has them.
   for_each_prepared([this](const PrepareRecord& record) { gap_.suspect(record.effects); });

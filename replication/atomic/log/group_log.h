@@ -73,12 +73,6 @@ class GroupLog {
   bool has_applied_release() const;
   /// Returns true once all of the group's sources have released its partitions.
   bool are_sources_released() const;
-  /// Returns true if a committed command, such as INCR, has read the value that the SET wrote. It
-  /// also asks the groups from which this one has just taken over partitions.
-  bool has_observed(const Dot& set) const;
-  /// This replica does not remember every read. For a SET with a timestamp up to the one returned,
-  /// has_observed() may therefore be false although a command has read its value.
-  Stamp set_horizon() const;
   /// Returns true if this replica may lack writes of a source whose transfer ended in the epoch
   /// `adopted`. It then opens a gap with its next promise.
   bool has_missed_transfer(uint64_t adopted) const {
@@ -109,6 +103,11 @@ class GroupLog {
   void commit_through(LogIndex index, Now now);
   /// Commits up to a position that another replica knows to be committed, if this log contains it.
   void learn_commit(const LogPosition& committed, Now now);
+  /// Discards the uncommitted entries from `index` on. Only the leader that made them may call
+  /// this, as it resigns. No replica can have counted on its copies, because only it commits them.
+  void retract_from(LogIndex index) {
+    entries_.discard_from(std::max(index, entries_.committed().index + 1));
+  }
   /// Drops the entries up to `index`. Only a leader calls this.
   void truncate_through(LogIndex index);
   /// Updates this log to match that of the leader or, during an election, of a voter with a newer
@@ -207,7 +206,6 @@ class GroupLog {
   };
 
   const Partitions& partitions() const;
-  Stamp released_set_horizon() const;
 
   void open_gap(const GapMark& mark);
   void require_check(Waiter& waiter) const;
@@ -241,13 +239,6 @@ class GroupLog {
   LogIndex released_through_ = 0;
   uint64_t report_at_us_ = 0;
   uint64_t followed_transfer_ = 0;
-  /// config() at the first promise since the groups last changed, in the epoch `grouping_`. The
-  /// histories of its sources know which SETs they have read, even after their transfers have
-  /// ended.
-  membership::LogGroups::Entry first_config_;
-  std::optional<uint64_t> grouping_;
-  /// Log entries that this replica never received may have read SETs up to this timestamp.
-  Stamp skipped_sets_ = 0;
   LogIndex checkpointed_through_ = 0;  // The applied() at the last request for a checkpoint.
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;

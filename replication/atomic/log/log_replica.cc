@@ -31,6 +31,9 @@ void LogReplica::resign() {
   }
   if (leader_) {
     context_.locator.invalidate(log_.group(), log_.promise().term);
+    if (leader_->direct_writes().doubts_entries()) {
+      log_.retract_from(leader_->followers().term_start() + 1);
+    }
   }
   leader_.reset();
   election_.reset();
@@ -200,7 +203,6 @@ void LogReplica::send_vote() {
   }
   vote.horizon = log_.history().horizon();
   vote.replies = log_.history().replies();
-  vote.observed_sets = log_.history().observed_sets();
   context_.network.send(log_.promise().leader, log_.group(), std::move(vote), owed.transfer);
 }
 
@@ -227,7 +229,9 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   contact_us_ = now.mono_us;
   following_.probe = std::max(following_.probe, request.probe);
   std::optional<LogIndex> received;
-  if (log_.can_follow(request)) {
+  following_.direct_writes.acknowledge(request);
+  const bool can_follow = log_.can_follow(request);
+  if (can_follow && !following_.direct_writes.objects_to(request)) {
     received = log_.follow(request, now);
     following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
     if (const LogIndex committed = log_.entries().committed().index;
@@ -237,13 +241,13 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
     }
   } else {
     if (!log_.is_being_emptied()) {
-      // The replica cannot store new entries, but it still takes the commit index, because reads
-      // may be waiting for it.
+      // The replica does not store the new entries, but it still takes the commit index, because
+      // reads may be waiting for it.
       AppendRequest decisions = request;
       decisions.entries.clear();
       log_.follow(decisions, now);
     }
-    following_.status = AppendReply::Status::kUnable;
+    following_.status = can_follow ? AppendReply::Status::kMismatch : AppendReply::Status::kUnable;
   }
   following_.received = std::max(following_.received, received.value_or(0));
   following_.owes_reply = following_.owes_reply || request.probe != 0 || !received;
@@ -271,12 +275,19 @@ void LogReplica::send_progress(Now now) {
     return;
   }
   following_.reported = stored;
-  context_.network.send(
-      log_.promise().leader, log_.group(),
-      AppendReply{log_.promise().term, following_.status, log_.is_recovering(),
-                  log_.is_suitable_leader(), core.config.engine_can_sync, following_.probe,
-                  following_.received, stored, std::min(log_.durably_applied(), stored),
-                  entries.base().position.index, now.mono_us < following_.awaits_commits_until_us});
+  AppendReply reply{log_.promise().term,
+                    following_.status,
+                    log_.is_recovering(),
+                    log_.is_suitable_leader(),
+                    core.config.engine_can_sync,
+                    following_.probe,
+                    following_.received,
+                    stored,
+                    std::min(log_.durably_applied(), stored),
+                    entries.base().position.index,
+                    now.mono_us < following_.awaits_commits_until_us};
+  following_.direct_writes.report(&reply, [this] { return context_.core.ports.random(); });
+  context_.network.send(log_.promise().leader, log_.group(), std::move(reply));
 }
 
 void LogReplica::on_append_reply(NodeId from, const AppendReply& reply, Now now) {
@@ -287,7 +298,8 @@ void LogReplica::on_append_reply(NodeId from, const AppendReply& reply, Now now)
     resign();
   } else if (reply.term == log_.promise().term &&
              reply.status != AppendReply::Status::kSuperseded) {
-    leader_->followers().on_reply(from, reply, now);
+    leader_->followers().on_reply(from, reply, leader_->direct_writes().on_report(from, reply, now),
+                                  now);
   }
 }
 
@@ -414,32 +426,35 @@ core::GroupLogs::Pending LogReplica::pending(uint16_t partition, const KeyRef* k
   return {log_.group(), through, is_prepared, key != nullptr ? *key : KeyRef{}};
 }
 
-bool LogReplica::acks_as_leader() const {
-  return leader_ && leader_->executor() != nullptr && leader_->is_established() &&
-         log_.are_sources_released();
-}
-
-void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
-  const Executor* running = leader_ ? leader_->executor() : nullptr;
-  if (context_.core.topology.log_group(key.partition) == log_.group()) {
-    ack->term = log_.promise().term;
-    ack->is_leader = acks_as_leader();
-  }
+Dot LogReplica::highest_logged(const KeyRef& key) const {
+  Dot highest;
   const auto raise = [&](const auto& logged) {
     if (const KeyEffect* effect = find_effect(logged.effects, key); effect != nullptr) {
-      ack->highest = std::max(ack->highest, effect->highest);
+      highest = std::max(highest, effect->highest);
     }
   };
   log_.for_each_unapplied(raise);
   log_.for_each_prepared(raise);
+  const Executor* running = leader_ ? leader_->executor() : nullptr;
   if (const WorkingKey* used = running != nullptr ? running->working_set().find(key) : nullptr) {
-    ack->highest =
-        std::max({ack->highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
-    if (used->is_open) {
-      // A running script or transaction has not seen this write and may overwrite it. Report a
-      // higher version, so that the coordinator sends the write through the leader.
-      ack->highest = std::max(ack->highest, Dot{written, ~ActorId{0}});
+    highest = std::max({highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
+  }
+  return highest;
+}
+
+/// A later leader needs no record, because it merges the keys of a majority.
+void LogReplica::note_direct_write(const DirectWrite& write, Now now) {
+  const TermPromise& promise = log_.promise();
+  if (leader_) {
+    leader_->direct_writes().on_stored(write, now);
+    if (leader_->direct_writes().awaits_reports()) {
+      context_.wake(log_.group());
     }
+  } else if (promise.term != 0 && promise.leader != context_.core.self &&
+             promise.epoch == context_.core.topology.epoch(log_.group()) &&
+             following_.direct_writes.add(write)) {
+    following_.owes_reply = true;
+    context_.wake(log_.group());
   }
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/atomic/leader/leader.h"
+#include "replication/atomic/log/direct_write_list.h"
 #include "replication/atomic/log/election.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
@@ -43,9 +44,10 @@ class LogReplica {
   /// Returns the unapplied entries and prepared transactions that a read of `key` must wait for. A
   /// null `key` means all of `partition`.
   core::GroupLogs::Pending pending(uint16_t partition, const KeyRef* key) const;
-  /// Adds this replica's term, its role and the key's highest pending version to the
-  /// acknowledgement of a write that bypassed the log.
-  void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
+  /// Returns the key's newest version in unapplied entries and in the leader's memory.
+  Dot highest_logged(const KeyRef& key) const;
+  /// Makes sure that the leader learns of a direct write that this replica has stored.
+  void note_direct_write(const DirectWrite& write, Now now);
   /// Returns true if the latest term began in the group's current configuration and has
   /// committed an entry, or if there has never been an election.
   bool is_settled() const;
@@ -69,13 +71,11 @@ class LogReplica {
     LogIndex reported = 0;  // The last index that was reported to the leader as stored.
     bool owes_reply = false;
     uint64_t awaits_commits_until_us = 0;
+    DirectWriteList direct_writes = {};
   };
 
   void follow_term(Term term, NodeId leader);
   void resign();
-  /// Returns true if this replica may acknowledge writes that bypass the log, such as SET, as the
-  /// group's leader.
-  bool acks_as_leader() const;
   void run_election(Now now);
   void answer_leader_requesters(FindLeaderReply reply);
   FindLeaderReply own_leadership() const;

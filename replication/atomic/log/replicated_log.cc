@@ -12,7 +12,6 @@ namespace kindred::atomic {
 namespace {
 
 constexpr uint64_t kHistoryRetentionMs = 10'000;
-constexpr size_t kObservedSetsMax = 65'536;
 constexpr size_t kRepliesPerSourceMax = 131'072;
 
 }  // namespace
@@ -143,9 +142,6 @@ HistoryHorizon horizon_of(const LogEntry& entry) {
   for (const LoggedReply& reply : entry.replies) {
     horizon.raise({.requests = reply.request.sequence});
   }
-  for (const Dot& dot : entry.observed_sets) {
-    horizon.raise({.sets = dot.stamp});
-  }
   return horizon;
 }
 
@@ -170,8 +166,7 @@ void TransactionRecords::drop_through(LogIndex index) {
   std::erase_if(prepared_, is_dropped);
 }
 
-void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets,
-                         Now now) {
+void RequestHistory::add(std::span<const LoggedReply> replies, Now now) {
   for (const LoggedReply& reply : replies) {
     Source& source = sources_[reply.request.source];
     source.used_us = now.mono_us;
@@ -185,20 +180,9 @@ void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const D
       forget({.requests = outcomes.extract(outcomes.begin()).key()});
     }
   }
-  observed_sets_.insert(observed_sets.begin(), observed_sets.end());
-  expire_sets(now);
-}
-
-void RequestHistory::expire_sets(Now now) {
-  while (!observed_sets_.empty() &&
-         (observed_sets_.size() > kObservedSetsMax ||
-          stamp_unix_ms(observed_sets_.begin()->stamp) + kHistoryRetentionMs < now.cluster_ms)) {
-    forget({.sets = observed_sets_.extract(observed_sets_.begin()).value().stamp});
-  }
 }
 
 void RequestHistory::expire(Now now) {
-  expire_sets(now);
   std::erase_if(sources_, [&](const auto& one) {
     const Source& source = one.second;
     const bool is_idle = now.mono_us > source.used_us + kHistoryRetentionMs * 1000;

@@ -227,7 +227,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
     if (at_ms == 0 || at_ms > op.read.time_ms) {
       return false;
     }
-    const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
+    const bool may_have_entry = core_.logs->term_of(op.key.partition()) != 0;
     return now.cluster_ms < at_ms + (may_have_entry ? core_.topology.request_timeout_us() / 1000
                                                     : 2 * core_.config.clock_error_ms);
   };

@@ -482,7 +482,7 @@ void LeaderlessWrites::on_loaded(CoordinatedOp& op, LoadStatus status,
 void LeaderlessWrites::stage(CoordinatedOp& op, const core::LocalKeyState& held, Now now) {
   const ActorId actor = parts_.own.actor(op);  // A hint has none before its first write.
   const Dot above{
-      core_.stamp(now, op.key.partition(), held.state, parts_.own.log_ack(op, 0).highest.stamp),
+      core_.stamp(now, op.key.partition(), held.state, parts_.own.highest_logged(op).stamp),
       actor != 0 ? actor : core_.replicas.new_actor()};
   const auto computed = [this](CoordinatedOp& waited, bool ok, Now later) {
     ok ? execute(waited, later) : parts_.router.leave(waited, later);
@@ -633,7 +633,6 @@ void LeaderlessWrites::seal(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   write.dot = executor->staged->dot();
   write.outcome = Outcome{};
-  write.order.add(parts_.own.log_ack(op, 0));
   // Like a SET, the DEL of a string is repeated if a replica reports a newer version.
   write.is_register = written.floor == write.dot && written.siblings.empty();
   write.first_cover = write.is_register ? written.context : CausalContext();

@@ -15,19 +15,6 @@
 
 namespace kindred::coordinator {
 
-namespace {
-
-/// Returns the newest version that a replica has reported. A leader on which a script is using the
-/// key invents one just above the write, to have the write sent through the log. A local write must
-/// not wait for the script, and counts as concurrent with it.
-Dot reported_version(const CoordinatedOp& op, const ReplicateAck& ack) {
-  const bool is_invented =
-      ack.status == AckStatus::kStored && ack.highest == Dot{op.write.dot.stamp, ~ActorId{0}};
-  return op.is_local() && is_invented ? Dot{} : ack.highest;
-}
-
-}  // namespace
-
 void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
@@ -121,13 +108,13 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
   }
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
-  const ReplicateAck logged = parts_.own.log_ack(op, op.is_local() ? 0 : UINT64_MAX);
-  const bool is_locked = logged.highest.stamp == UINT64_MAX;
-  op.fence = replaces_all && op.origin.forwarded() ? operation.fence : 0;
-  if (replaces_all &&
-      (is_locked || (logged.term != 0 && !logged.is_leader && has_elements(state))) &&
-      leave_to_leader(op, operation, now)) {
-    return;
+  // The leader may have newer elements of a collection, which a SET written here would leave
+  // behind.
+  if (replaces_all && has_elements(state)) {
+    op.keep(operation);
+    if (parts_.router.divert_to_leader(op, now)) {
+      return;
+    }
   }
   if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) {
     write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
@@ -142,18 +129,13 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
   }
   const Stamp stamp =
       core_.stamp(now, op.key.partition(), state,
-                  std::max({context.highest_stamp(), is_locked ? 0 : logged.highest.stamp,
-                            op.fence - std::min(op.fence, atomic::kFenceWindow)}));
-  if (op.fence != 0 && stamp > op.fence) {
-    return finish(op, Outcome{}, now);
-  }
+                  std::max(context.highest_stamp(), parts_.own.highest_logged(op).stamp));
   if (stamp == 0) {
     return fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
   write.dot = Dot{stamp, parts_.own.actor_to_write(op)};
   KINDRED_ASSERT(!state.context.covers(write.dot),
                  "No two writes of a key have the same version id (dot).");
-  write.order.add(logged);
   if (add_version(op, operation, context, state, now)) {
     store(op, before, state, now);
   }
@@ -194,18 +176,6 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
         write.covers_read ? ClientContext{} : context_of_put(context, state, write.dot);
   }
   return true;
-}
-
-/// Hands a SET to the leader, or returns false if there is none. This is needed if a script or
-/// transaction is using the key. It is also needed if the key is a collection, because the leader
-/// may have newer elements that a SET written here would leave behind.
-bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
-  if (op.fence != 0) {
-    finish(op, Outcome{}, now);  // The node that forwarded the SET will send it to the leader.
-    return true;
-  }
-  op.keep(operation);
-  return parts_.router.divert_to_leader(op, now);
 }
 
 void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now now) {
@@ -260,6 +230,11 @@ bool Writes::track_store(Op& op, StoreStatus status, Now now) {
   return true;
 }
 
+/// Returns the write's id if the leader's requests must see it once it is acknowledged, or zero.
+Dot Writes::direct_dot(const Op& op) const {
+  return asks_for_majority(core_, op) ? op.write.dot : Dot();
+}
+
 Replicate Writes::message(const Op& op, std::string_view record) const {
   const bool is_delta =
       op.write.delta.is_set() && record.data() == op.write.hint_record.bytes().data();
@@ -269,7 +244,8 @@ Replicate Writes::message(const Op& op, std::string_view record) const {
           .key = op.key.ref(),
           .record = record,
           .durability = durability_of(op),
-          .delta = is_delta ? op.write.delta : DeltaHeader()};
+          .delta = is_delta ? op.write.delta : DeltaHeader(),
+          .direct = direct_dot(op)};
 }
 
 void Writes::replicate(Op& op, std::string_view record, Now now, bool counts_itself) {
@@ -277,6 +253,10 @@ void Writes::replicate(Op& op, std::string_view record, Now now, bool counts_its
                  "A write is stored locally before it is sent to other nodes.");
   parts_.requests.extend_while_busy(op, now);
   op.write.phase = Phase::kSent;
+  if (const Dot dot = direct_dot(op); !dot.is_zero() && op.fallback_for == 0) {
+    core_.logs->note_direct_write(op.key.ref(), dot, now);
+    op.write.note_term(core_.logs->term_of(op.key.partition()));
+  }
   if (storing_.contains(op.id)) {
     op.write.waiting.push_back(core_.self);  // The write waits for this node like for a peer.
   } else if (counts_itself) {
@@ -315,9 +295,6 @@ void Writes::finish(Op& op, Outcome&& outcome, Now now) {
   outcome.strict = outcome.strict && !op.is_leaderless;
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
-  }
-  if (outcome.needs_confirmation) {
-    parts_.leader.confirm(op, outcome.dot, now);
   }
   const auto batch = std::move(op.batch);
   parts_.requests.pipelines().leave(op);
@@ -399,11 +376,11 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
                                                  busy_us != 0 ? busy_us + kBusyRetryUs : 0));
   }
   if (core_.topology.is_in_scope(from, op->scope)) {
-    write.highest = std::max(write.highest, reported_version(*op, ack));
+    write.highest = std::max(write.highest, ack.highest);
   }
   if (from != core_.self && ack.status == AckStatus::kStored &&
       write.hint_assignment(from) == nullptr) {
-    write.order.add(ack);
+    write.note_term(ack.term);
   }
   note_answer(*op, from, ack, now);
   // Fallback nodes cannot tell from their writer id (actor) that they have lost the write, because
@@ -540,13 +517,7 @@ void Writes::evaluate_quorum(Op& op, Now now) {
   if (may_use_other_sites(op) && found != core::Verdict::kMet && !is_hidden) {
     found = verdict_with_other_sites(op, found, now);
   }
-  using Next = LeaderRequests::Next;
-  const Next next = found == core::Verdict::kPending ? Next::kWait
-                    : found == core::Verdict::kMet || is_hidden
-                        ? parts_.leader.order_write(
-                              op, is_hidden, found == core::Verdict::kMet && is_strict(op), now)
-                        : Next::kFail;
-  if (next == Next::kWait) {
+  if (found == core::Verdict::kPending) {
     // Only a SET needs to keep its value, because it may be repeated with a higher timestamp.
     if (write.is_register && write.has_version) {
       op.keep_version();
@@ -555,22 +526,19 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     }
     return;
   }
-  if (next == Next::kUnordered && op.fence != 0 &&
-      (is_hidden || write.order.phase == WriteOrder::Phase::kOvertaken)) {
-    // A newer version hides this forwarded SET, and this node may not exceed the timestamp limit
-    // `fence`. Report that to the forwarding node, which asks the leader to repeat the SET.
-    Outcome overtaken;
-    overtaken.dot = write.dot;
-    overtaken.detail = OvertakenSet{write.highest.stamp};
-    return finish(op, std::move(overtaken), now);
-  }
-  if (next == Next::kUnordered && is_hidden) {
+  if (is_hidden) {
     write.had_quorum = found == core::Verdict::kMet;
     return restamp(op, now);
   }
-  if (next == Next::kFail) {
-    return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed,
-                found == core::Verdict::kMet ? 0 : write.acks.size(), now);
+  if (found != core::Verdict::kMet) {
+    return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, write.acks.size(), now);
+  }
+  // A replica that stored the write before an election has not named it to the new leader, whose
+  // merge may also have missed it. A majority has it now, so one more round is enough.
+  if (write.term_min < write.term_max && !direct_dot(op).is_zero() && is_strict(op) &&
+      op.fallback_for == 0 && !std::exchange(write.has_spanned_terms, true)) {
+    write.is_register = false;  // It is not hidden, and any newer version is concurrent or later.
+    return send_to_new_replicas(op, now);
   }
   complete(op, now);
 }
@@ -590,13 +558,12 @@ void Writes::complete(Op& op, Now now) {
   }
   outcome.applied = true;
   outcome.effects |= op.write.effects;
-  const bool is_ordered = op.write.order.phase == WriteOrder::Phase::kOrdered;
-  outcome.dot = is_ordered ? op.write.order.dot : op.write.dot;
-  outcome.strict = is_ordered || is_strict(op);
+  outcome.dot = op.write.dot;
+  outcome.strict = is_strict(op);
   KINDRED_ASSERT(outcome.strict || op.kind == OpKind::kWaitForReplicas ||
                      (op.write.is_replaced && op.write.had_quorum) ||
                      verdict(op) == core::Verdict::kMet,
-                 "A write succeeds only with its quorum or the leader's confirmation.");
+                 "A write succeeds only with its quorum.");
   if (op.kind == OpKind::kWaitForReplicas) {
     const core::AckSet& acks = op.write.acks;
     outcome.integer = static_cast<int64_t>(acks.size() - (acks.contains(core_.self) ? 1 : 0));
@@ -664,11 +631,6 @@ void Writes::on_due(Op& op, Now now) {
   if (op.kind == OpKind::kWaitForReplicas) {
     return complete(op, now);
   }
-  if (op.write.order.is_at_leader()) {
-    // Keep waiting. The Forwarder enforces the deadline of requests sent to the leader.
-    op.deadline_us = core_.peers.deadline_after(now.mono_us);
-    return parts_.requests.wake_at(op, op.deadline_us);
-  }
   const uint64_t id = op.id;
   fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, op.write.acks.size(), now);
   if (Op* left = parts_.requests.find(id); left != nullptr) {
@@ -731,7 +693,6 @@ void Writes::merge_migrated(Op& op, const Operation& operation, const core::KeyS
   merged.round = state.round;
   op.write.dot = Dot{merged.highest_stamp(), parts_.own.actor_to_write(op)};
   op.write.outcome = Outcome{};
-  note_own_term(op, state);
   store(op, before, merged, now);
 }
 
@@ -747,15 +708,11 @@ void Writes::send_effect(Op& op, StoreStatus status, const types::StagedEffect& 
   }
 }
 
-/// Records the local replica's current election term and newest version of the key, as a peer's
-/// acknowledgement would. Both may have changed since the write was stored.
-void Writes::note_own_term(Op& op, const State& state) {
-  const ReplicateAck logged = parts_.own.log_ack(op, op.write.dot.stamp);
-  op.write.order.add(logged);
-  if (logged.term != 0) {
-    op.write.highest =
-        std::max({op.write.highest, reported_version(op, logged), state.highest_dot()});
-  }
+/// Records the local replica's newest version of the key, as a peer's acknowledgement would. It may
+/// have changed since the write was stored.
+void Writes::note_own_version(Op& op, const State& state) {
+  op.write.highest =
+      std::max({op.write.highest, parts_.own.highest_logged(op), state.highest_dot()});
 }
 
 /// This node may no longer be a replica of the partition. In that case it still sends the write,
@@ -794,7 +751,7 @@ void Writes::send_stored(Op& op, const core::LocalKeyState& held, bool is_commit
     return fail_unknown(op, now);
   }
   op.write.phase = Phase::kSent;
-  note_own_term(op, state);
+  note_own_version(op, state);
   const std::string_view record = core_.ports.encode(op.key.ref(), state);
   const bool counts = replica.state == core::ReplicaState::kBootstrapped;
   if (!is_committed && counts && op.kind != OpKind::kWaitForReplicas) {

@@ -13,7 +13,8 @@
 namespace kindred::coordinator {
 
 /// The quorum writer (Dynamo paper, section 4.5). It stores a write locally, sends it to the other
-/// replicas, and replies when W replicas hold it. It computes SET, DPUT and DDEL itself, by giving
+/// replicas, and replies when W replicas hold it. Strict Redis writes never come here, because they
+/// go through the log. It computes SET, DPUT and DDEL itself, by giving
 /// them a higher timestamp than any in the key's local state. LeaderlessWrites and ReplicaWaits
 /// provide the states for other requests.
 class Writes {
@@ -77,7 +78,6 @@ class Writes {
              Now now);
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
                                  State& state, Now now);
-  [[nodiscard]] bool leave_to_leader(Op& op, const Operation& operation, Now now);
   [[nodiscard]] bool track_store(Op& op, StoreStatus status, Now now);
   void fail_unknown(Op& op, Now now) {
     fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
@@ -88,7 +88,8 @@ class Writes {
   core::Verdict verdict_with_other_sites(Op& op, core::Verdict in_site, Now now);
   void count_ack(Op& op, NodeId target, core::Ack ack);
   bool is_strict(const Op& op) const;
-  void note_own_term(Op& op, const State& state);
+  Dot direct_dot(const Op& op) const;
+  void note_own_version(Op& op, const State& state);
   void restamp(Op& op, Now now);
   void apply_again(Op& op, core::LocalKeyState& held, Now now);
   void merge_migrated(Op& op, const Operation& operation, const core::KeyStats& before,

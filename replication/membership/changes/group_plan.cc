@@ -63,7 +63,6 @@ void transfer(const LogGroups& before, uint16_t from, uint16_t to, const Partiti
                         before.log(from).sources.end());
   target.sources.push_back(from);
   std::erase(target.sources, to);
-  target.observed_sets = std::max(target.observed_sets, before.log(from).observed_sets);
   for (const uint16_t partition : partitions) {
     groups.entries[partition].group = to;
   }
@@ -161,10 +160,10 @@ void merge_groups(ClusterConfig* config) {
 bool finish_transfers(std::span<const ReleasedLog> released, ClusterConfig* config) {
   LogGroups& groups = config->log_groups;
   const std::set<uint16_t> sources = groups.sources();
-  std::map<uint16_t, Stamp> finished;
+  std::set<uint16_t> finished;
   for (const ReleasedLog& log : released) {
     if (log.grouping == groups.epoch && sources.contains(log.group)) {
-      finished[log.group] = log.observed_sets;
+      finished.insert(log.group);
     }
   }
   if (finished.empty()) {
@@ -173,14 +172,9 @@ bool finish_transfers(std::span<const ReleasedLog> released, ClusterConfig* conf
   config->epochs.resize(groups.entries.size(), 1);
   for (PartitionIndex group = 0; group < groups.entries.size(); ++group) {
     LogGroups::Entry& entry = groups.entries[group];
-    std::erase_if(entry.sources, [&](uint16_t source) {
-      const auto found = finished.find(source);
-      if (found != finished.end()) {
-        entry.observed_sets = std::max(entry.observed_sets, found->second);
-        entry.adopted = config->epochs[group] = config->epoch;
-      }
-      return found != finished.end();
-    });
+    if (std::erase_if(entry.sources, [&](uint16_t one) { return finished.contains(one); }) != 0) {
+      entry.adopted = config->epochs[group] = config->epoch;
+    }
     if (entry.group != group && finished.contains(static_cast<uint16_t>(group))) {
       config->epochs[group] = config->epoch;  // Its replicas must agree that the log has ended.
     }

@@ -94,13 +94,13 @@ struct MessageText {
     return "AppendReply" + field("term", body.term) + field("status", body.status) +
            field("recovering", body.is_recovering) + field("probe", body.probe) +
            field("received", body.received) + field("stored", body.stored) +
-           field("applied", body.applied);
+           field("applied", body.applied) + field("direct", body.direct_writes.size());
   }
   std::string operator()(const ExecuteRequest& body) const {
     return "Execute " + text(Dot{body.id.sequence, body.id.source}) + field("term", body.term) +
-           field("attempt", body.attempt) + field("purpose", body.purpose) +
-           field("in_doubt", body.is_in_doubt) + field("ordered", body.after != 0) +
-           field("query", body.is_query()) + (body.step ? step_text(*body.step) : "") +
+           field("attempt", body.attempt) + field("in_doubt", body.is_in_doubt) +
+           field("ordered", body.after != 0) + field("query", body.is_query()) +
+           (body.step ? step_text(*body.step) : "") +
            (body.operation ? " " + std::string(body.operation->operation.key.key) : "");
   }
   std::string operator()(const ExecuteReply& body) const {
@@ -119,8 +119,7 @@ struct MessageText {
   }
   std::string operator()(const ReplicateAck& message) const {
     return "ReplicateAck" + field("id", message.id % kShort) + field("status", message.status) +
-           field("term", message.term) + field("leader", message.is_leader) + " " +
-           text(message.highest);
+           field("term", message.term) + " " + text(message.highest);
   }
   std::string operator()(const Fetch& message) const {
     return "Fetch " + std::string(message.key.key) + field("id", message.id % kShort);
