@@ -159,7 +159,6 @@
   X(losing_type_stays, "a merge keeps the losing type of a conflict")                              \
   X(older_ttl_wins, "a TTL that ran out on one side beats a later renewal")                        \
   X(redis_commands_sloppy, "Redis commands use sloppy quorums by default")                         \
-  X(stored_set_skips_leader, "a sloppy SET that a majority stored misses the leader")              \
   X(sloppy_writes_not_gathered, "a leader ignores the sloppy writes of an outage")                 \
   X(leaderless_elements_refused, "HSET, SADD, HDEL and SREM are refused without a leader")         \
   X(early_delta_merged, "a replica merges a delta before the writes on which it depends")          \
@@ -193,7 +192,6 @@
   X(request_ids_ignored, "a retried request is executed again")                                    \
   X(forgotten_request_repeated, "a retry below the history horizon is executed")                   \
   X(entry_omits_unreplicated_value, "an entry omits a value that only the leader holds")           \
-  X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
   X(fragments_truncated, "the log drops fragments before their write is applied")                  \
   X(pop_ignores_earlier_keys, "a pop from several keys skips one that has just been filled")       \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
@@ -202,13 +200,15 @@
   X(lock_awaits_release_forever, "a transaction hangs at the target of a stalled transfer")        \
   X(reads_delay_release, "constant reads keep a log from releasing its partitions")                \
   X(returned_read_overtaken, "a read that a leader gives back sees its pipeline's later write")    \
-  X(put_not_confirmed, "an atomic command misses its own connection's DPUT")                       \
-  X(set_precedes_first_election, "a SET on a transferred key needs no leader if none was elected") \
   X(set_without_leader, "a SET is acknowledged without the leader")                                \
   X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
-  X(set_acked_by_new_leader, "a leader confirms a SET before its first commit")                    \
-  X(overtaken_set_repeated, "the coordinator writes an overtaken SET again")                       \
-  X(observed_set_repeated, "the leader repeats a SET that an entry has read")                      \
+  X(missed_put_commits, "a leader keeps its term although a request has missed a DPUT")            \
+  X(request_precedes_reports, "a request runs before the followers have named their DPUTs")        \
+  X(lost_list_ignored, "a leader trusts a follower that has lost its list of DPUTs")               \
+  X(unfinished_put_forgotten, "a leader forgets a named DPUT that its check did not find")         \
+  X(unchecked_entry_accepted, "a follower stores an entry that may have missed its DPUT")          \
+  X(doubted_entry_kept, "a resigning leader keeps an entry that has missed a DPUT")                \
+  X(put_acks_of_any_term, "a DPUT that spans an election is not sent again")                       \
   X(get_ignores_pending, "a read does not wait for an undecided entry")                            \
   X(gap_not_stored, "a restart forgets that the replica skipped log entries")                      \
   X(gap_closed_unmerged, "a replica that skipped entries is trusted before it has merged")         \
@@ -217,8 +217,6 @@
   X(ended_log_restored, "a replica restores the records of a log that has ended")                  \
   X(missed_transfer_ignored, "a replica that missed a transfer answers reads alone")               \
   X(request_outlives_grouping, "a leader does not return the requests of an earlier grouping")     \
-  X(source_history_ignored, "a group repeats a SET that its source has read")                      \
-  X(skipped_sets_ignored, "a group repeats a SET that a skipped entry of its source has read")     \
   X(strict_request_gives_up, "a strict GET or SET fails early during a slow election")             \
   X(unadmitted_replica_answers, "a new data directory answers before its readmission")             \
   X(readmission_keeps_epochs, "replicas do not reject a replaced data directory")                  \
@@ -231,7 +229,6 @@
   X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \
   X(drain_request_hidden, "a node checks whether it may drain without telling its peers")          \
   X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")           \
-  X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
   X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
   X(absence_not_confirmed, "a key is reaped although a replica received it after its vote")        \
   X(full_replica_keeps_entries, "a replica without room keeps the entries that it cannot apply")   \

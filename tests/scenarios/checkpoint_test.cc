@@ -203,8 +203,10 @@ TEST_F(Checkpoints, AFollowerDiscardsCommittedEntriesThatConflictWithTheLeadersB
   // The new leader has truncated its log in the middle of the entries that node 3 still keeps.
   const LogPosition base{last_entry->position.term + 1, last_entry->position.index - 5};
   const auto append_at_follower = [&](const std::vector<SharedEntry>& entries) {
-    const LeaderMessageBody body = AppendRequest{
-        base.term, /*probe=*/1, {base, {}}, {}, base, base.index + entries.size(), entries};
+    AppendRequest request{base.term, /*probe=*/1, {base, {}}, {}, base, base.index + entries.size(),
+                          entries};
+    request.is_checked = true;
+    const LeaderMessageBody body = request;
     envelope.body = &body;
     shard(3).receive(2, envelope, world_.now);
     hop();

@@ -126,45 +126,16 @@ TEST_F(GroupTransfer, TheSourceReturnsARequestInDoubtThatItHasNotExecuted) {
   EXPECT_EQ(await(token).integer, 1);
 }
 
-/// The leader must repeat a SET that arrives during a procedure, but its key leaves the group
-/// first.
-TEST_F(GroupTransfer, TheTargetRepeatsASetThatTheSourceHasNotRead) {
+TEST_F(GroupTransfer, TheTargetExecutesASetThatWaitedAtTheSource) {
   const ClientToken script = submit_suspended({increment()});
   const ClientToken write = submit(2, set("10"));
   pass_ms(20);
-  run(2, set("1", kOther));
-  run(2, increment(kOther));  // The source has now read a SET with a higher timestamp.
   ASSERT_FALSE(is_answered(write));
   procedure_ending_ = Procedure::Status::kCommit;
   regroup(1);
   EXPECT_EQ(await(write).code, OutcomeCode::kOk);
   const int64_t counted = await(script).integer;
   EXPECT_EQ(read(3), counted == 1 ? "10" : "11");
-}
-
-TEST_F(GroupTransfer, TheTargetDoesNotRepeatASetThatTheSourceHasRead) {
-  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
-  const ClientToken write = submit(1, set("10"));
-  EXPECT_EQ(run(4, increment()).integer, 11);
-  regroup(1);
-  heal();
-  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
-  EXPECT_EQ(read(2), "11");
-}
-
-/// Node 1 is down while an INCR reads the SET's value, and then leads the key's new group. It never
-/// receives the INCR's log entry, so it must not apply the SET again, which would undo the INCR.
-TEST_F(GroupTransfer, ALeaderThatSkippedEntriesOfTheSourceDoesNotRepeatASet) {
-  take_down(1);
-  run(2, increment(kOther));
-  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
-  const ClientToken write = submit(2, set("10"));
-  EXPECT_EQ(run(4, increment()).integer, 11);
-  regroup(1);
-  pass_ms(100);  // The source is released before node 1 returns.
-  heal();
-  EXPECT_EQ(await(write).code, OutcomeCode::kNoQuorumWrite);
-  EXPECT_EQ(read(2), "11");
 }
 
 /// Otherwise, an entry that the source commits later could hide the SET.

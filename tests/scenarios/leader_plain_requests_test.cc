@@ -50,7 +50,8 @@ class PlainRequests : public LeaderCluster {
   }
 };
 
-TEST_F(PlainRequests, TakeOneRoundTripAtAnyReplica) {
+TEST_F(PlainRequests, ReadsAndSloppySetsTakeOneRoundTripAtAnyReplica) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   for (NodeId node = 1; node <= 3; ++node) {
     for (const Operation& operation : {set("v"), get()}) {
       const ClientToken token = submit(node, operation);
@@ -189,16 +190,6 @@ TEST_F(PlainRequests, SetDuringASuspendedProcedureTakesEffectAfterIt) {
   EXPECT_EQ(read(3), "10");
 }
 
-TEST_F(PlainRequests, SetThatAProcedureHasReadSurvivesTheLeader) {
-  world_.drops = [](NodeId, NodeId, const Message& message) {
-    return std::holds_alternative<Replicate>(message);
-  };
-  submit(1, set("seen"));
-  EXPECT_EQ(shown(run(4, procedure({increment(kOther), get()})).state), "seen");
-  take_down(1);
-  EXPECT_EQ(read(2), "seen");
-}
-
 TEST_F(PlainRequests, KeyThatWasSeenExpiredIsNotRevived) {
   Operation write = set("v");
   write.expire_at_ms = world_.now.cluster_ms + 100;
@@ -277,37 +268,6 @@ TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
   expect_serial_with_set(token);
 }
 
-TEST_F(PlainRequests, AcknowledgementOfADeposedLeaderDoesNotOrderASet) {
-  world_.drops = [](NodeId from, NodeId to, const Message& message) {
-    return std::holds_alternative<Replicate>(message)
-               ? to == 2
-               : (from == 1 || to == 1) && !std::holds_alternative<ReplicateAck>(message);
-  };
-  run(2, increment(kOther));
-  pass_ms(500);
-  run(3, set("10"));
-  EXPECT_EQ(run(2, increment()).integer, 11);
-}
-
-TEST_F(PlainRequests, SetThatACommandHasReadIsNotRepeated) {
-  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
-  const ClientToken write = submit(1, set("10"));
-  EXPECT_EQ(run(4, increment()).integer, 11);
-  heal();
-  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
-  EXPECT_EQ(read(2), "11");
-}
-
-TEST_F(PlainRequests, SetThatARefusedLockHasReadSurvivesTheLeader) {
-  delay([](const Message& message) { return std::holds_alternative<Replicate>(message); });
-  submit(1, set("holder"));
-  Operation lock = modify(Modification::kSet, "other");
-  lock.flags = op_flag::kIfAbsent;
-  EXPECT_FALSE(run(4, lock).applied);
-  take_down(1);
-  EXPECT_FALSE(run(4, lock).applied);
-}
-
 TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
   const ClientToken token = increment_without_commit();
   Operation put = set("concurrent");
@@ -316,25 +276,6 @@ TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
   heal();
   await(token);
   EXPECT_EQ(run(2, get()).state.siblings.size(), 2U);
-}
-
-TEST_F(PlainRequests, PutNeedsNoLeaderButPrecedesItsConnectionsNextCommand) {
-  for (const auto& [node, key] : {std::pair(NodeId{2}, size_t{0}), std::pair(NodeId{4}, kOther)}) {
-    Operation put = set("10", key);
-    put.kind = OpKind::kPut;
-    // Keep the DPUT from reaching the leader, node 1, whether it is forwarded or replicated.
-    world_.drops = [](NodeId, NodeId to, const Message& message) {
-      return to == 1 && (std::holds_alternative<Replicate>(message) ||
-                         std::holds_alternative<Forward>(message));
-    };
-    run(node, get(2));
-    const uint64_t began_us = world_.now.mono_us;
-    const ClientToken written = submit(node, put, /*connection=*/1);
-    const ClientToken incremented = submit(node, increment(key), /*connection=*/1);
-    EXPECT_EQ(await(written).code, OutcomeCode::kOk);
-    EXPECT_EQ(world_.now.mono_us, began_us) << node;
-    EXPECT_EQ(await(incremented).integer, 11) << node;
-  }
 }
 
 TEST_F(PlainRequests, VersionedReadAtTheLeaderSeesAPutThatMissedIt) {
@@ -454,7 +395,8 @@ TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
   EXPECT_TRUE(change(kOther, pop_second).value.bytes().ends_with("job"));
 }
 
-TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
+TEST_F(PlainRequests, SloppySetThatAFlushHasOvertakenIsWrittenAgain) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   const Stamp flush = stamp_at_ms(world_.now.cluster_ms + 300);
   world_.install_at(world_.peer(1), flush);
   world_.install_at(world_.peer(2), flush);
@@ -463,25 +405,26 @@ TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
   EXPECT_EQ(read(3), "v");
 }
 
-TEST_F(PlainRequests, ForwardedSetSurvivesACoordinatorThatWakesLate) {
-  delay([](const Message& message) { return std::holds_alternative<Forward>(message); });
-  isolate(1);
-  const uint64_t began_us = world_.now.mono_us;
-  run(4, set("10"));
-  EXPECT_LT(world_.now.mono_us - began_us, 250'000U);
-  EXPECT_EQ(run(4, increment()).integer, 11);
+TEST_F(PlainRequests, SetIsInvisibleUntilItCommits) {
+  run(1, set("old"));
+  delay(carries_entries);
+  const ClientToken write = submit(2, set("new"));
+  pass_ms(5);
+  for (NodeId node = 1; node <= kNodes; ++node) {
+    EXPECT_EQ(read(node), "old") << node;
+  }
   heal();
-  pass_ms(2000);
-  EXPECT_EQ(read(1), "11");
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3), "new");
 }
 
-TEST_F(PlainRequests, ForwardedSetThatWasReadIsNotRepeated) {
-  delay([](const Message& message) { return std::holds_alternative<ForwardReply>(message); });
+TEST_F(PlainRequests, SetWhoseReplyIsLostWithItsLeaderTakesEffectOnce) {
+  world_.drops = [](NodeId from, NodeId to, const Message&) { return from == 1 && to == 4; };
   const ClientToken write = submit(4, set("10"));
   pass_ms(5);
   EXPECT_EQ(run(2, increment()).integer, 11);
   take_down(1);
-  EXPECT_EQ(await(write).code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
   EXPECT_EQ(read(2), "11");
 }
 
@@ -632,6 +575,7 @@ TEST_P(WriteBesideMigration, Succeeds) {
 }
 
 TEST_P(WriteBesideMigration, LeavesAHintForAnUnresponsiveReplica) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   isolate(3);
   const ClientToken token = submit(2, set("v"));
   migrate_other_keys();
@@ -658,6 +602,7 @@ TEST_P(WriteBesideMigration, IsRepeatedAboveANewerVersion) {
 }
 
 TEST_P(WriteBesideMigration, FailsIfItsCoordinatorHasLostData) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
   const ClientToken token = submit(2, set("v"));
   migrate_other_keys();
   world_.peer(2).refuses_stores = true;

@@ -177,7 +177,7 @@ TEST_P(DistantSites, ConflictingTransactionsAcrossSitesSucceed) {
   EXPECT_EQ(run(1, increment()).integer, 7);
 }
 
-TEST_P(DistantSites, ForwardedSetArrivesWithinItsFence) {
+TEST_P(DistantSites, GlobalSetFromASiteWithoutReplicasGoesStraightToTheLeader) {
   start_sites({.nodes = {3, 3, 1}, .replicas = {2, 1, 0}, .scope = QuorumScope::kGlobal});
   EXPECT_LE(elapsed_ms(7, set("v")), allowed_ms(1));
 }

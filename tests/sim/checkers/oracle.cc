@@ -435,6 +435,30 @@ void Oracle::begin_read(ReadCheck& check, uint32_t key, uint32_t site, uint64_t 
   check.newest_register = keys_[key].newest_register[site];
 }
 
+/// A script must see the DPUTs that a majority of the replicas acknowledged before it began.
+void Oracle::check_sees_puts(const ReadCheck& check, const State& state, uint64_t now_us) {
+  if (!plan_.is_strict(check.key)) {
+    return;
+  }
+  const KeyHistory& history = keys_[check.key];
+  for (const uint32_t number : history.writes) {
+    const Write& put = writes_[number];
+    if (put.kind != OpKind::kPut || !must_survive(put) || !put.is_strict ||
+        put.acked_us >= check.invoked_us || put.dots.empty() || may_be_flushed(put, now_us)) {
+      continue;
+    }
+    // The removal of tombstones erases the traces of replaced versions from the context.
+    const auto may_hide_it = [&](uint32_t other) {
+      return writes_[other].may_delete() && writes_[other].acked_us >= put.invoked_us;
+    };
+    const Dot& dot = history.dots[put.dots.back()].dot;
+    if (!state.context.covers(dot) && state.highest_stamp() < dot.stamp &&
+        std::ranges::none_of(history.writes, may_hide_it)) {
+      return fail("a script misses an acknowledged DPUT: " + name(put));
+    }
+  }
+}
+
 /// What a plain GET would show of `state` must not be older than a register write that was
 /// acknowledged before the read began.
 void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now_us) {

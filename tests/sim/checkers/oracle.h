@@ -158,6 +158,7 @@ class Oracle {
                     const std::string& whose);
 
   void begin_read(ReadCheck& check, uint32_t key, uint32_t site, uint64_t now_us) const;
+  void check_sees_puts(const ReadCheck& check, const State& state, uint64_t now_us);
   /// Checks a read. `state` must exclude the versions that had expired by the answering node's
   /// clock.
   void check_read(const ReadCheck& check, const State& state, uint64_t now_us);

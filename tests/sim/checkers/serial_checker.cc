@@ -55,14 +55,14 @@ void SerialChecker::found(uint32_t key, const State& state, uint64_t now_ms) {
 }
 
 void SerialChecker::check(SimCluster& cluster, uint32_t first_key) {
-  // A write of unknown outcome counts as leaderless only if the stores prove it: a push was written
-  // outside the log, or a SET was stamped there more than once.
+  // A write of unknown outcome counts as leaderless only if the stores prove that it was written
+  // outside the log.
   for (Transaction& write : history_) {
     const Command& command = write.commands.front();
     if (!write.is_known() && (write.is_plain || command.kind == Command::Kind::kPush)) {
       const size_t versions = cluster.oracle().unlogged_versions(first_key + command.key,
                                                                  std::to_string(command.token));
-      write.is_leaderless = versions > (write.is_plain ? 1 : 0);
+      write.is_leaderless = versions > 0;
     }
     cluster.probes().add("serial_unknown", write.is_known() ? 0 : 1);
   }

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <array>
 #include <map>
-#include <optional>
 #include <set>
 #include <span>
 #include <utility>
@@ -22,10 +21,6 @@ using Verb = Command::Kind;
 
 int64_t token_in(int64_t value) {
   return value - value % kTokenSpacing;
-}
-
-bool is_plain_read(const Transaction& transaction) {
-  return transaction.is_plain && transaction.commands.front().kind != Verb::kSet;
 }
 
 /// Returns the index under which unanswered increments, deletions or pops of a key are counted.
@@ -98,8 +93,8 @@ ResolvedHistory::ResolvedHistory(const std::vector<Transaction>& history, uint32
   });
 }
 
-/// A plain GET may see a plain SET that has reached only some replicas, and the next GET may miss
-/// it.
+/// A plain GET may see a leaderless SET that has reached only some replicas, and the next GET may
+/// miss it.
 bool ResolvedHistory::is_exempt(const Transaction& transaction) const {
   if (transaction.is_leaderless || !transaction.is_plain) {
     return transaction.is_leaderless;
@@ -110,11 +105,8 @@ bool ResolvedHistory::is_exempt(const Transaction& transaction) const {
     return false;
   }
   const Transaction& set = *writer->second;
-  const bool is_ordered =
-      set.pipeline != 0 && set.pipeline == transaction.pipeline && set.is_known();
-  return set.is_plain && set.commands.front().key == get.key &&
-         set.began_us <= transaction.ended_us &&
-         (set.is_leaderless || (!is_ordered && set.ended_us >= transaction.began_us));
+  return set.is_leaderless && set.commands.front().key == get.key &&
+         set.began_us <= transaction.ended_us;
 }
 
 void ResolvedHistory::note_reads(const Transaction& reader, bool is_last) {
@@ -399,8 +391,7 @@ bool SerialSearch::waits_for_predecessor(const Prefix& prefix, size_t index) con
   return next.pipeline != 0 &&
          std::any_of(prefix.open.begin(), prefix.open.end(), [&](size_t other) {
            const Transaction& earlier = *at(other).source;
-           return earlier.pipeline == next.pipeline && earlier.id < next.id && earlier.is_known() &&
-                  !(is_plain_read(earlier) && is_plain_read(next));
+           return earlier.pipeline == next.pipeline && earlier.id < next.id && earlier.is_known();
          });
 }
 
@@ -503,12 +494,11 @@ SerialVerdict SerialSearch::run(uint32_t keys) {
   return violation(longest, !path.empty());
 }
 
-/// Returns the history of one key. If no key is given, returns everything except plain reads.
-std::vector<Transaction> project(std::vector<Transaction> history, std::optional<uint32_t> key) {
+/// Returns the history of one key, in which a violation is easier to find and to read.
+std::vector<Transaction> project(std::vector<Transaction> history, uint32_t key) {
   for (Transaction& transaction : history) {
-    const bool is_read = is_plain_read(transaction);
     std::erase_if(transaction.commands,
-                  [&](const Command& command) { return key ? command.key != *key : is_read; });
+                  [key](const Command& command) { return command.key != key; });
   }
   std::erase_if(history, [](const Transaction& one) { return one.commands.empty(); });
   return history;
@@ -543,8 +533,7 @@ std::string describe(const Transaction& transaction) {
 SerialVerdict check_serializable(const std::vector<Transaction>& history, uint32_t keys) {
   SerialVerdict verdict = ResolvedHistory(history, keys).verdict;
   for (uint32_t key = 0; key <= keys && verdict.violation.empty(); ++key) {
-    const std::vector<Transaction> part =
-        project(history, key < keys ? std::optional(key) : std::nullopt);
+    const std::vector<Transaction> part = key < keys ? project(history, key) : history;
     const ResolvedHistory resolved(part, keys);
     if (SerialSearch(resolved, PushOrder(resolved)).run(keys).violation.empty()) {
       continue;

@@ -42,7 +42,7 @@ struct Transaction {
   uint64_t began_us = 0;
   uint64_t ended_us = kUnknown;  // If kUnknown, the request may take effect at any time, or never.
   std::vector<Command> commands;
-  bool is_plain = false;       // True for a GET or SET, which bypasses the leader.
+  bool is_plain = false;       // True for a lone GET, LRANGE or SET.
   bool is_leaderless = false;  // True if the request may have run without a leader.
   /// If not 0, transactions with this number take effect in the order of their `id`.
   uint64_t pipeline = 0;
@@ -58,13 +58,12 @@ struct SerialVerdict {
   std::string violation;  // empty if the history is strictly serializable
   uint64_t at_us = Transaction::kUnknown;
   uint64_t checked = 0;  // The number of acknowledged requests that had to fit the serial order.
-  uint64_t exempt = 0;   // The number of leaderless requests and GETs of an unfinished SET.
+  uint64_t exempt = 0;   // The number of leaderless requests, and of GETs that saw one.
 };
 
 /// Searches for a serial order that respects real time and pipelines and explains every result. The
 /// last transaction must read all keys after all others have ended. A search that exceeds its
-/// budget is reported as a violation. Plain reads are ordered only with the commands on their own
-/// key.
+/// budget is reported as a violation.
 [[nodiscard]] SerialVerdict check_serializable(const std::vector<Transaction>& history,
                                                uint32_t keys);
 

@@ -435,8 +435,10 @@ class BankClient final : public WorkloadClient {
     const uint32_t w = plan.write_quorum(key_of(workload_, use.key));
     const bool is_string = use.key < kBankStrings;
     if (use.kind != kRead) {
-      const bool is_ordered =
-          use.kind == kSet ? is_strict && 2 * w > plan.replicas : is_strict || is_string;
+      const bool is_ordered = use.kind == kSet ? !plan.is_sloppy(key_of(workload_, use.key)) &&
+                                                     !plan.is_local(key_of(workload_, use.key)) &&
+                                                     2 * w > plan.replicas
+                                               : is_strict || is_string;
       return is_ordered ? Guarantee::kSerializable : Guarantee::kUnordered;
     }
     if (!is_strict || plan.is_local(key_of(workload_, use.key)) || r + w <= plan.replicas) {

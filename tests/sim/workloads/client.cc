@@ -72,13 +72,16 @@ void Client::act() {
   const uint64_t choice = prng_.below(100);
   switch (cluster_.plan().keys[key]) {
     case KeyClass::kVersions:
-      return choice < 35 ? read(key, false) : write_versions(key);
+      return choice < 10   ? read_in_script(key)
+             : choice < 35 ? read(key, false)
+                           : write_versions(key);
     case KeyClass::kRegister:
       return choice < 40   ? read(key, true)
              : choice < 85 ? write(key, OpKind::kSet, Modification::kNone)
                            : write(key, OpKind::kModify, Modification::kDelete);
     case KeyClass::kMixed:
-      return choice < 30   ? read(key, choice < 10)
+      return choice < 8    ? read_in_script(key)
+             : choice < 30 ? read(key, choice < 16)
              : choice < 55 ? write(key, OpKind::kSet, Modification::kNone)
              : choice < 65 ? write(key, OpKind::kModify, Modification::kDelete)
              : choice < 70 ? write(key, OpKind::kModify, Modification::kSet)
@@ -406,6 +409,30 @@ void Client::read(uint32_t key, bool is_get) {
         }
         think();
       });
+}
+
+/// A script runs at the leader, yet must see the DPUTs that were acknowledged without it.
+void Client::read_in_script(uint32_t key) {
+  Program program;
+  Operation& read = program.steps.emplace_back().operation;
+  read.key = cluster_.keys()[key];
+  read.flags = op_flag::kWantState;
+  Request request;
+  request.operation = cluster_.add_program(std::move(program));
+  ReadCheck check;
+  check.is_quorum = true;
+  const Number node = any_node();
+  cluster_.oracle().begin_read(check, key, cluster_.plan().sites.of(node),
+                               cluster_.queue().now_us());
+  cluster_.ask(node, std::move(request), [this, check](Reply&& reply) {
+    if (write_result_of(reply) == WriteResult::kAcked && reply.outcome.applied) {
+      cluster_.probes().add("script_reads");
+      const State state = step_outcomes(reply.outcome).at(0).state;
+      cluster_.oracle().check_read(check, state, cluster_.queue().now_us());
+      cluster_.oracle().check_sees_puts(check, state, cluster_.queue().now_us());
+    }
+    think();
+  });
 }
 
 void Client::take_read(const ReadCheck& check, Number node, const Reply& reply) {

@@ -43,6 +43,7 @@ class Client {
   };
   void ask(Request request, Write write, const SavedContext& given);
   void took(const SentWrite& asked, Reply&& reply);
+  void read_in_script(uint32_t key);
   void take_read(const ReadCheck& check, Number node, const Reply& reply);
   void check_replica_counts(const SentWrite& asked, const Reply& reply);
   void check_served(uint32_t key, const Reply& reply, const QuorumSpec& quorum, uint64_t asked_us,

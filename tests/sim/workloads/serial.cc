@@ -333,7 +333,7 @@ class SerialClient final : public WorkloadClient {
              (command.kind == kRange && 2U * plan.read_quorum(key) <= plan.replicas);
     }
     if (command.kind == kSet) {
-      return !outcome.strict || 2U * plan.write_quorum(key) <= plan.replicas;
+      return plan.is_sloppy(key) || 2U * plan.write_quorum(key) <= plan.replicas;
     }
     return command.kind == kPush && !outcome.strict;
   }

@@ -98,15 +98,15 @@ TEST_F(SerialHistory, OnlyALeaderlessSetMayTakeEffectTwice) {
   EXPECT_FALSE(may_leave(0));
 }
 
-TEST_F(SerialHistory, AGetMayGoBackwardsOnlyDuringAPlainSet) {
+TEST_F(SerialHistory, AGetMayGoBackwardsOnlyBesideALeaderlessSet) {
   add(1, 9, {{kSet, 0, kA}});
   add(2, 3, {{kGet, 0, 0, kA}}).is_plain = true;
   add(4, 5, {{kGet, 0}}).is_plain = true;
   EXPECT_FALSE(may_leave(kA));
   history_[0].is_plain = true;
-  EXPECT_TRUE(may_leave(kA));
-  add(10, 11, {{kGet, 0}}).is_plain = true;
   EXPECT_FALSE(may_leave(kA));
+  history_[0].is_leaderless = true;
+  EXPECT_TRUE(may_leave(kA));
 }
 
 TEST_F(SerialHistory, APipelineKeepsItsOrderAcrossKeys) {

@@ -14,7 +14,7 @@ void answer_forward(Node& node, const Sent& passed, ForwardStatus status, const 
 
 TEST(Forward, ANodeWithoutAReplicaAsksAnOwner) {
   Node node({2, 3, 4});
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 2U);
@@ -30,7 +30,7 @@ TEST(Forward, ANodeWithoutAReplicaAsksAnOwner) {
 
 TEST(Forward, TriesTheNextReplicaAfterARefusal) {
   Node node({2, 3, 4});
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   for (NodeId expected : {NodeId{2}, NodeId{3}, NodeId{4}}) {
     const std::vector<Sent> passed = node.ports.take<Forward>();
     ASSERT_EQ(passed.size(), 1U);
@@ -45,13 +45,13 @@ TEST(Forward, TriesTheNextReplicaAfterARefusal) {
 TEST(Forward, LocalWriteIsNewerThanAnEarlierForwardedWrite) {
   Node node;
   node.shard().set_storage(StorageFault::kReadOnly);
-  node.submit(Node::set("forwarded"));
+  node.submit(Node::put("forwarded"));
   node.shard().set_storage(StorageFault::kNone);
   Outcome outcome;
   outcome.applied = true;
   outcome.dot = {stamp_at_ms(node.now.cluster_ms + 5000), 77};
   answer_forward(node, node.ports.take<Forward>().at(0), ForwardStatus::kDone, &outcome);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   node.ack(node.ports.take<Replicate>().at(0));
   ASSERT_TRUE(node.replied(token));
   EXPECT_GT(node.outcome(token).dot.stamp, outcome.dot.stamp);
@@ -60,7 +60,7 @@ TEST(Forward, LocalWriteIsNewerThanAnEarlierForwardedWrite) {
 TEST(Forward, ANodeThatYieldsCoordinatesOnlyWhatNobodyElseCan) {
   Node node({1, 2, 3});
   node.shard().yield();
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   for (NodeId expected : {NodeId{2}, NodeId{3}}) {
     const std::vector<Sent> passed = node.ports.take<Forward>();
     ASSERT_EQ(passed.size(), 1U);
@@ -73,7 +73,7 @@ TEST(Forward, ANodeThatYieldsCoordinatesOnlyWhatNobodyElseCan) {
   ASSERT_EQ(writes.size(), 2U) << "it is a replica still";
   node.ack(writes[0]);
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
-  const Operation operation = Node::set("v");
+  const Operation operation = Node::put("v");
   node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   const std::vector<Sent> replies = node.ports.take<ForwardReply>();
   ASSERT_EQ(replies.size(), 1U);
@@ -115,7 +115,7 @@ TEST(Forward, RefusedSetIsNotRetriedAfterItsSuccessorRan) {
 
 TEST(Forward, IsNeverForwardedAgain) {
   Node node({2, 3, 4});
-  const Operation operation = Node::set("v");
+  const Operation operation = Node::put("v");
   node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   EXPECT_TRUE(node.ports.take<Forward>().empty());
   const std::vector<Sent> replies = node.ports.take<ForwardReply>();
@@ -127,7 +127,7 @@ TEST(Forward, IsNeverForwardedAgain) {
 
 TEST(Forward, AnOwnerRunsItAndAnswersTheForwarder) {
   Node node;
-  const Operation operation = Node::set("v");
+  const Operation operation = Node::put("v");
   node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   node.ack(node.ports.take<Replicate>()[0]);
   const std::vector<Sent> replies = node.ports.take<ForwardReply>();
@@ -169,29 +169,29 @@ class UnresponsivePeerTest : public ::testing::Test {
 
 TEST_F(UnresponsivePeerTest, IsAskedLastOnceARequestWaitsForItTooLong) {
   node_.pass_ms(kTimeoutMs / 2);
-  EXPECT_EQ(pass(Node::set("w")).to, 2U) << "slow yet";
+  EXPECT_EQ(pass(Node::put("w")).to, 2U) << "slow yet";
   node_.pass_ms(kTimeoutMs / 2 + 2 * shard::Shard::kTickMs);
-  EXPECT_EQ(pass(Node::set("x")).to, 3U);
+  EXPECT_EQ(pass(Node::put("x")).to, 3U);
   EXPECT_EQ(pass(Node::read()).to, 3U);
   node_.shard().set_alive(3, false, node_.now);
   node_.shard().set_alive(4, false, node_.now);
   node_.ports.take<Forward>();  // Discard the retry of the read.
-  EXPECT_EQ(pass(Node::set("y")).to, 2U) << "nobody else is left";
+  EXPECT_EQ(pass(Node::put("y")).to, 2U) << "nobody else is left";
 }
 
 TEST_F(UnresponsivePeerTest, IsAskedAsBeforeOnceItAnswersAnything) {
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
-  ASSERT_EQ(pass(Node::set("w")).to, 3U);
+  ASSERT_EQ(pass(Node::put("w")).to, 3U);
   const Outcome outcome;
   answer_forward(node_, first_, ForwardStatus::kDone, &outcome);
-  EXPECT_EQ(pass(Node::set("x")).to, 2U);
+  EXPECT_EQ(pass(Node::put("x")).to, 2U);
 }
 
 TEST_F(UnresponsivePeerTest, IsAskedAgainAfterAWhile) {
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
-  ASSERT_EQ(pass(Node::set("w")).to, 3U);
+  ASSERT_EQ(pass(Node::put("w")).to, 3U);
   node_.pass_ms(4000);
-  EXPECT_EQ(pass(Node::set("x")).to, 2U);
+  EXPECT_EQ(pass(Node::put("x")).to, 2U);
 }
 
 TEST_F(UnresponsivePeerTest, OnlyReadsAreRetriedElsewhere) {
@@ -234,14 +234,14 @@ TEST_F(UnresponsivePeerTest, LateReplyCompletesARetriedRead) {
 
 TEST(Forward, SlowRefusalDoesNotPenalizeTheNextReplica) {
   Node node({2, 3, 4});
-  node.submit(Node::set("v"));
+  node.submit(Node::put("v"));
   node.pass_ms(core::Peers::kUnresponsiveUs / 1000 - 2 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);
   node.pass_ms(4 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);
   node.ports.take<Forward>();
   for (NodeId expected : {NodeId{2}, NodeId{3}}) {
-    node.submit(Node::set("w"));
+    node.submit(Node::put("w"));
     const Sent passed = node.ports.take<Forward>().at(0);
     EXPECT_EQ(passed.to, expected);
     node.shard().set_alive(expected, false, node.now);
@@ -251,7 +251,7 @@ TEST(Forward, SlowRefusalDoesNotPenalizeTheNextReplica) {
 
 TEST(Forward, IgnoresAReplyFromTheWrongNode) {
   Node node({2, 3, 4});
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> passed = node.ports.take<Forward>();
   const Outcome outcome;
   node.shard().receive(3, ForwardReply{passed[0].as<Forward>()->id, ForwardStatus::kDone, &outcome},
@@ -261,10 +261,10 @@ TEST(Forward, IgnoresAReplyFromTheWrongNode) {
 
 TEST(Drain, RefusesNewRequestsAndEndsRunningOnes) {
   Node node;
-  const ClientToken running = node.submit(Node::set("v"));
+  const ClientToken running = node.submit(Node::put("v"));
   node.shard().drain();
-  EXPECT_EQ(node.outcome(node.submit(Node::set("w"))).code, OutcomeCode::kOverloaded);
-  const Operation operation = Node::set("x");
+  EXPECT_EQ(node.outcome(node.submit(Node::put("w"))).code, OutcomeCode::kOverloaded);
+  const Operation operation = Node::put("x");
   node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   EXPECT_EQ(node.ports.take<ForwardReply>()[0].as<ForwardReply>()->status, ForwardStatus::kRefused);
   node.ack(node.ports.take<Replicate>()[0]);

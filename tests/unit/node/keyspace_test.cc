@@ -20,8 +20,10 @@ Keyspace resolved_by(const std::string& resolver) {
   return keyspace;
 }
 
+/// It is sloppy, because the leader executes a strict SET.
 Keyspace without_registers() {
   Keyspace keyspace = keyspace_of_k();
+  keyspace.sloppy = true;
   keyspace.has_registers = false;
   return keyspace;
 }
@@ -136,7 +138,7 @@ TEST(Keyspaces, OverrideTheDefaultQuorums) {
   Node node;
   node.set_keyspaces({keyspace});
   EXPECT_TRUE(node.replied(node.submit(Node::read()))) << "R=1";
-  const ClientToken write = node.submit(Node::set("v"));
+  const ClientToken write = node.submit(Node::put("v"));
   const std::vector<Sent> sent = node.ports.take<Replicate>();
   node.ack(sent[0]);
   EXPECT_FALSE(node.replied(write)) << "W=3";

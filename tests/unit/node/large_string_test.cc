@@ -117,7 +117,7 @@ TEST_F(LargeString, ScanWaitsWhileAnyKeyIsInTransfer) {
 TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhenTheDiskHasNoRoomForIt) {
   node_.ports.room_bytes = kBytes / 2;
   const std::string value(kBytes, 'v');
-  EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoSpaceForRecord);
+  EXPECT_EQ(node_.outcome(node_.submit(Node::put(value))).code, OutcomeCode::kNoSpaceForRecord);
   Node leader({1});
   leader.ports.room_bytes = kBytes * 3 / 2;  // The log needs room too.
   const ClientToken conditional = leader.submit(Node::modify(Modification::kSet, 0, value));

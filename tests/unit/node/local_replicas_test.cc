@@ -104,7 +104,7 @@ TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
   const ClientToken read = node.submit(Node::read(1));
-  const ClientToken write = node.submit(Node::set("v"));
+  const ClientToken write = node.submit(Node::put("v"));
   ASSERT_EQ(node.ports.loads.size(), 2U);
   node.shard().found_corrupt(Node::key("k"));
   node.ports.load_status = LoadStatus::kLoaded;
@@ -312,7 +312,7 @@ TEST(Count, FollowsWritesDeletesAndExpiry) {
 TEST(LocalReplicas, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   Node node;
   node.ports.store_status = StoreStatus::kDone;
-  node.submit(Node::set("v"));
+  node.submit(Node::put("v"));
   const ActorId actor = node.actor();
   const State held = node.ports.held("k");
   const State nothing;

@@ -34,7 +34,7 @@ const Sent& sent_to(const std::vector<Sent>& messages, NodeId node) {
 TEST(Moves, AWriteNeedsAQuorumOfBothLists) {
   Node node;
   node.move(move_to({2, 3, 4}), kMoved);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
   EXPECT_EQ(writes[0].as<Replicate>()->epoch, kMoved);
@@ -48,7 +48,7 @@ TEST(Moves, AWriteNeedsAQuorumOfBothLists) {
 TEST(Moves, AWriteThatTheNewOwnersRefuseFails) {
   Node node({1, 2, 3});
   node.move(move_to({1, 4}), kMoved);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
   node.ack(sent_to(writes, 2));
@@ -63,7 +63,7 @@ TEST(Moves, AWriteIsRefusedAtOnceWhenTooFewNewOwnersAreUp) {
   Node node;
   node.move(move_to({1, 4}), kMoved);
   node.shard().set_alive(4, false, node.now);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoReplicas);
   EXPECT_TRUE(node.ports.stores.empty());
 }
@@ -81,7 +81,7 @@ TEST(Moves, ReadsGoToTheOldOwnersThenToTheNewOnes) {
 
 TEST(Moves, WriteInFlightRestartsInTheNewEpoch) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> before = node.ports.take<Replicate>();
   EXPECT_EQ(targets(before), (std::vector<NodeId>{2, 3}));
   node.move(move_to({2, 3, 4}), kMoved);
@@ -99,7 +99,7 @@ TEST(Moves, WriteInFlightRestartsInTheNewEpoch) {
 
 TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   node.ports.take<Replicate>();
   const size_t stores = node.ports.stores.size();
   node.set_owners({2, 3, 4}, kMoved);
@@ -130,7 +130,7 @@ TEST(Moves, FormerOwnerForwardsAReadInFlight) {
 TEST(Moves, FormerOwnerForwardsRequestsAwaitingStorage) {
   Node node;
   node.ports.load_status = LoadStatus::kPending;
-  node.submit(Node::set("v"));
+  node.submit(Node::put("v"));
   const std::vector<Loading> loads = node.ports.loads;
   ASSERT_EQ(loads.size(), 1U);
   node.set_owners({2, 3, 4}, kMoved);
@@ -203,7 +203,7 @@ TEST(Moves, ReplicaRechecksTheEpochAfterALoad) {
 
 TEST(Moves, WriteRetriesOnEpochMismatch) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0], AckStatus::kBehind);
   node.ack(writes[1], AckStatus::kStale);
@@ -221,7 +221,7 @@ TEST(Moves, WriteRetriesOnEpochMismatch) {
 
 TEST(Moves, WriteReloadsLocalStateBeforeRetrying) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0], AckStatus::kBehind);
   node.ports.load_status = LoadStatus::kPending;
@@ -240,7 +240,7 @@ TEST(Moves, FailedReloadNeitherFailsAWriteNorRepliesTwice) {
   for (const bool is_answered : {false, true}) {
     SCOPED_TRACE(is_answered);
     Node node;
-    const ClientToken token = node.submit(Node::set("v"));
+    const ClientToken token = node.submit(Node::put("v"));
     const std::vector<Sent> writes = node.ports.take<Replicate>();
     node.ack(writes[0], AckStatus::kBehind);
     node.ports.load_status = LoadStatus::kPending;
@@ -262,7 +262,7 @@ TEST(Moves, FailedReloadNeitherFailsAWriteNorRepliesTwice) {
 
 TEST(Moves, WriteRetriesUntilItsTimeout) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   size_t asked = 0;
   for (int i = 0; i < 220; ++i) {
     for (const Sent& write : node.ports.take<Replicate>()) {
@@ -312,7 +312,7 @@ void refuse(Node& node, const Sent& passed, ForwardStatus status) {
 
 TEST(Moves, ForwarderSkipsANodeWithAnOldEpoch) {
   Node node({2, 3, 4});
-  node.submit(Node::set("v"));
+  node.submit(Node::put("v"));
   std::vector<Sent> passed = node.ports.take<Forward>();
   refuse(node, passed[0], ForwardStatus::kBehind);
   passed = node.ports.take<Forward>();
@@ -329,7 +329,7 @@ TEST(Moves, ForwarderSkipsANodeWithAnOldEpoch) {
 
 TEST(Moves, StaleForwarderWaitsForTheConfig) {
   Node node({2, 3, 4});
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   refuse(node, node.ports.take<Forward>()[0], ForwardStatus::kStale);
   EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   EXPECT_TRUE(node.ports.take<Forward>().empty());

@@ -136,6 +136,7 @@ class Node {
     return made;
   }
   static Operation set(std::string_view value) { return operation(OpKind::kSet, value); }
+  static Operation put(std::string_view value) { return operation(OpKind::kPut, value); }
   static Operation read(uint8_t r = QuorumSpec::kAsConfigured) {
     Operation made = operation(OpKind::kRead);
     made.flags = op_flag::kWantState;

@@ -68,7 +68,7 @@ TEST_F(Sloppy, AnOverloadedFallbackIsSentTheHintAgain) {
 TEST(Strict, AHintIsKeptAndCountsForNothing) {
   Node node(kOwners);
   node.shard().set_alive(3, false, node.now);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const auto writes = node.ports.take<Replicate>();
   node.ack(hint_to(writes, 4));
   EXPECT_FALSE(node.replied(token));
@@ -76,7 +76,7 @@ TEST(Strict, AHintIsKeptAndCountsForNothing) {
   ASSERT_TRUE(node.replied(token));
   EXPECT_TRUE(node.outcome(token).strict);
   node.shard().set_alive(2, false, node.now);
-  const ClientToken alone = node.submit(Node::set("w"));
+  const ClientToken alone = node.submit(Node::put("w"));
   EXPECT_EQ(node.outcome(alone).code, OutcomeCode::kNoReplicas);
 }
 

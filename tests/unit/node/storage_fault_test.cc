@@ -42,7 +42,9 @@ TEST(StorageFault, WritesGoToOthersAndReadsAreAnswered) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   node.shard().set_storage(StorageFault::kReadOnly);
-  for (const Operation& write : {Node::set("w"), Node::operation(OpKind::kPut, "w")}) {
+  Operation small_set = Node::set("w");
+  small_set.quorum.w = 1;
+  for (const Operation& write : {small_set, Node::put("w")}) {
     const ClientToken token = node.submit(write);
     for (const NodeId expected : {NodeId{2}, NodeId{3}}) {
       const std::vector<Sent> passed = node.ports.take<Forward>();
@@ -61,7 +63,7 @@ TEST(StorageFault, WritesGoToOthersAndReadsAreAnswered) {
 TEST(StorageFault, ForwardedWritesAreRefused) {
   Node node;
   node.shard().set_storage(StorageFault::kFailing);
-  EXPECT_EQ(reply_to_forwarded(node, Node::set("w")).status, ForwardStatus::kRefused);
+  EXPECT_EQ(reply_to_forwarded(node, Node::put("w")).status, ForwardStatus::kRefused);
 }
 
 TEST(StorageFault, SoleReplicaReturnsTheErrorUntilRecovery) {

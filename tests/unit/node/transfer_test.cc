@@ -369,7 +369,7 @@ TEST_F(OutgoingReplicaTest, ServesNoRequests) {
   EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
   EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kNotOwner);
-  node.submit(Node::set("w"));
+  node.submit(Node::put("w"));
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
 }
 
@@ -452,7 +452,7 @@ TEST_F(OutgoingReplicaTest, StopsErasingInANewEpoch) {
 
 TEST_F(OutgoingReplicaTest, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   Node writer;
-  const ClientToken token = writer.submit(Node::set("v"));
+  const ClientToken token = writer.submit(Node::put("v"));
   writer.ports.take<Replicate>();
   writer.set_owners({2, 3, 4}, kTransferEpoch);
   const std::vector<Sent> writes = writer.ports.take<Replicate>();

@@ -39,6 +39,7 @@ void expect_exact(Node& node, Stamp flush_stamp = 0) {
 
 Operation set(const std::string& name, std::string_view value) {
   Operation operation = Node::set(value);
+  operation.quorum.w = 1;  // It then needs no leader.
   operation.key = Node::key(name);
   return operation;
 }

@@ -43,7 +43,7 @@ TEST_P(UnknownLayers, DoNotCrashTheNode) {
   receive(range);
   receive(RoundCall());
   node_.shard().tick(node_.now);
-  const ClientToken token = node_.submit(Node::set("v"));
+  const ClientToken token = node_.submit(Node::put("v"));
   for (const Sent& sent : node_.ports.take<Replicate>()) {
     node_.ack(sent);
   }

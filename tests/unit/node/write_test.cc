@@ -9,7 +9,7 @@ using namespace node_test;
 
 TEST(Write, SingleNodeRepliesSynchronously) {
   Node node({1});
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   ASSERT_TRUE(node.replied(token));
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kOk);
   EXPECT_EQ(node.outcome(token).dot.actor, node.actor());
@@ -41,9 +41,9 @@ TEST(Write, SendsTheFullStateAndRepliesAfterWAcks) {
 
 TEST(Write, TwoAcksOfOneNodeCountOnce) {
   Node node;
-  Operation set = Node::set("v");
+  Operation put = Node::put("v");
   set.quorum.w = 3;
-  const ClientToken token = node.submit(set);
+  const ClientToken token = node.submit(put);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0]);
   node.ack(writes[0]);
@@ -67,9 +67,9 @@ TEST(Write, RefusesAtOnceWhenTooFewAreUp) {
 
 TEST(Write, TimesOutAtItsDeadlineByTicksAlone) {
   Node node;
-  Operation set = Node::set("v");
-  set.quorum.timeout_ms = 200;
-  const ClientToken token = node.submit(set);
+  Operation put = Node::put("v");
+  put.quorum.timeout_ms = 200;
+  const ClientToken token = node.submit(put);
   node.pass_ms(195);
   EXPECT_FALSE(node.replied(token));
   node.pass_ms(10);
@@ -82,7 +82,7 @@ TEST(Write, TimesOutAtItsDeadlineByTicksAlone) {
 // The timeout measures lack of progress, so a large record may take longer.
 TEST(Write, DoesNotTimeOutWhileItsTransferProgresses) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const MessageId id = node.ports.take<Replicate>().at(0).as<Replicate>()->id;
   for (int i = 0; i < 5; ++i) {
     node.pass_ms(900);
@@ -97,7 +97,7 @@ TEST(Write, DoesNotTimeOutWhileItsTransferProgresses) {
 
 TEST(Write, EndsOnceItsQuorumCannotBeMet) {
   Node node;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0], AckStatus::kBootstrapping);
   EXPECT_FALSE(node.replied(token)) << "a bootstrapping replica does not count";
@@ -244,9 +244,9 @@ TEST(Write, WaitsForAPendingLoadAndAPendingStore) {
   node.ports.load_status = LoadStatus::kPending;
   node.ports.store_status = StoreStatus::kPending;
   std::string buffer = "v";
-  Operation set = Node::operation(OpKind::kSet);
-  set.value = Value::borrowed(buffer);
-  const ClientToken token = node.submit(set);
+  Operation put = Node::operation(OpKind::kPut);
+  put.value = Value::borrowed(buffer);
+  const ClientToken token = node.submit(put);
   buffer = "x";  // the receive buffer is used again
   ASSERT_EQ(node.ports.loads.size(), 1U);
   EXPECT_TRUE(node.ports.stores.empty());
@@ -263,7 +263,7 @@ TEST(Write, AnEngineThatRefusesRetiresTheActor) {
   Node node;
   const ActorId before = node.actor();
   node.ports.store_status = StoreStatus::kFailed;
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kStorageFailed);
   EXPECT_NE(node.actor(), before);
   EXPECT_EQ(node.ports.unread_messages(), 0U) << "nothing left this node";
@@ -273,11 +273,11 @@ TEST(Write, AStoreThatFailsLaterRetiresTheActorAndTheWritesUnderWay) {
   Node node;
   node.ports.store_status = StoreStatus::kPending;
   const ActorId before = node.actor();
-  Operation other = Node::set("w");
+  Operation other = Node::put("w");
   other.key = Node::key("other");
   const ClientToken second = node.submit(other);
   const std::vector<Sent> writes_of_other = node.ports.take<Replicate>();
-  const ClientToken first = node.submit(Node::set("v"));
+  const ClientToken first = node.submit(Node::put("v"));
   node.shard().stored(node.ports.stores[1].token, false, node.now);
   EXPECT_NE(node.actor(), before);
   EXPECT_EQ(node.outcome(first).code, OutcomeCode::kNoQuorumWrite);
@@ -292,7 +292,7 @@ TEST(Write, AStoreThatFailsAfterTheAnswerRetiresTheActorToo) {
   Node node;
   node.ports.store_status = StoreStatus::kPending;
   const ActorId before = node.actor();
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   for (const Sent& write : node.ports.take<Replicate>()) {
     node.ack(write);
   }
@@ -397,12 +397,12 @@ TEST(Write, IgnoresAcksFromBeforeARestart) {
   config.id_seed = 71;
   Node before({1, 2, 3}, config);
   before.ports.store_status = StoreStatus::kPending;
-  before.submit(Node::set("of the run that ended"));
+  before.submit(Node::put("of the run that ended"));
   const std::vector<Sent> asked = before.ports.take<Replicate>();
   ASSERT_FALSE(asked.empty());
   config.id_seed = 9'000'000'000'000'000'017ULL;
   Node node({1, 2, 3}, config);
-  const ClientToken token = node.submit(Node::set("v"));
+  const ClientToken token = node.submit(Node::put("v"));
   for (const Sent& write : asked) {
     node.ack(write);
   }

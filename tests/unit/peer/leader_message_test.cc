@@ -20,14 +20,14 @@ class LeaderMessageTest : public testing::Test {
     for (SharedEntry& entry : entries) {
       entry = with_encoding(*entry);
     }
-    return {3, 300, {{1, 2}, {6, 7}}, {2, 3}, {2, 4}, 4, std::move(entries), true};
+    return {3,     300, {{1, 2}, {6}}, {2, 3},  {2, 4}, 4, std::move(entries), true,
+            false, {},  true,          {{7, 8}}};
   }
   static ExecuteRequest execute(std::string_view key) {
     Operation operation;
     operation.key = record::make_key(key, kSamplePartitions);
     operation.value = Value::borrowed("value");
-    return {1, 2, 3, {4, 5}, 6,        ExecuteRequest::Purpose::kRepeatSet,        true,
-            7, 8, 9, 10,     {11, 12}, std::make_shared<OwnedOperation>(operation)};
+    return {1, 2, 3, {4, 5}, 6, true, 7, 8, 9, 10, std::make_shared<OwnedOperation>(operation)};
   }
   static ExecuteRequest step(TransactionStep::Kind kind, const KeyEffect& change) {
     ExecuteRequest request;
@@ -59,14 +59,25 @@ class LeaderMessageTest : public testing::Test {
                       true,
                       {9, 8, 7},
                       {1, 3},
-                      {{2, 4}, {5, 6}},
+                      {{2, 4}, {5}},
                       {entry},
-                      {10, 11},
+                      {10},
                       entry->replies,
-                      entry->observed_sets,
                       {{1, 2, 3}}},
             append({entry}),
-            AppendReply{1, AppendReply::Status::kUnable, true, false, true, 2, 6, 5, 4, 3},
+            AppendReply{1,
+                        AppendReply::Status::kUnable,
+                        true,
+                        false,
+                        true,
+                        2,
+                        6,
+                        5,
+                        4,
+                        3,
+                        true,
+                        {{7, {8, 9}}},
+                        {10, 11}},
             execute("k"),
             ExecuteRequest{},
             step(TransactionStep::Kind::kWound, entry->effects[0]),

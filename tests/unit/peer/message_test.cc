@@ -85,7 +85,7 @@ class MessageTest : public ::testing::Test {
     entries_.push_back({record::make_key("", kPartitions), "damaged"});
     messages_.emplace_back(Replicate{1, 300, {500, 600}, key_, record_, Durability::kSynced, true});
     messages_.emplace_back(
-        ReplicateAck{2, AckStatus::kBootstrapping, Durability::kLogged, {5, 6}, 0, 9, true});
+        ReplicateAck{2, AckStatus::kBootstrapping, Durability::kLogged, {5, 6}, 0, 9});
     messages_.emplace_back(Fetch{3, 7, key_, true, true, false});
     messages_.emplace_back(
         FetchReply{4, {}, FetchStatus::kBootstrapping, true, true, true, 0xd16e57, record_});
@@ -208,7 +208,6 @@ TEST_F(MessageTest, ReplicateAndItsAckRoundTrip) {
   EXPECT_EQ(ack.durability, Durability::kLogged);
   EXPECT_EQ(ack.highest, (Dot{5, 6}));
   EXPECT_EQ(ack.term, 9U);
-  EXPECT_TRUE(ack.is_leader);
 }
 
 TEST_F(MessageTest, AHintRoundTripsWithItsTarget) {

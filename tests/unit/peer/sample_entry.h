@@ -25,7 +25,6 @@ inline std::shared_ptr<LogEntry> sample_entry(std::string_view record = "record"
                                              true,
                                              {sample_effect("k", record)},
                                              {{{16, 17}, 18, Value::copied("reply")}},
-                                             {{19, 20}},
                                              {{{25, 26}, {sample_effect("k", record)}}},
                                              {{27, 28}},
                                              {{{29, 30}, {31, 32}, {33, 340}}},

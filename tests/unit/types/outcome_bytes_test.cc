@@ -73,7 +73,6 @@ TEST(OutcomeBytes, DetailsSurviveAndAreReset) {
   };
   EXPECT_EQ(pass(VersionFingerprint{UINT64_MAX}).hash, UINT64_MAX);
   EXPECT_EQ(pass(ElementCount{300}).total, 300U);
-  EXPECT_EQ(pass(OvertakenSet{7}).newer_stamp, 7U);
   const KeyUsage usage = pass(KeyUsage{8, 9});
   EXPECT_TRUE(usage.accessed_ms == 8 && usage.frequency == 9);
   const FieldRemoval removal = pass(FieldRemoval{true, false, true});
