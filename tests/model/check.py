@@ -15,9 +15,11 @@ MODEL = pathlib.Path(__file__).with_name("log_groups.pml")
 SEARCHES_AT_ONCE = 2  # Each may use 8 GB.
 # The bounds of each search, the smallest first.
 SEARCHES = {
-    "one log with a SET and a restart": dict(LAST_CONFIG=0, SETS=1, RESTARTS=1, ELECTIONS=2),
+    "one log with a restart": dict(LAST_CONFIG=0, RESTARTS=1, ELECTIONS=2),
+    "a DPUT and a restart": dict(LAST_CONFIG=0, PUTS=1, COMMANDS=1, RESTARTS=1, ELECTIONS=2),
+    "a DPUT beside a trusting leader": dict(LAST_CONFIG=0, PUTS=1, TRUST=1, COMMANDS=1, ELECTIONS=2),
     "one log with a data loss": dict(LAST_CONFIG=0, LOSSES=1, ELECTIONS=2),
-    "a transfer with a SET": dict(SETS=1, COMMANDS=1, ELECTIONS=2),
+    "a transfer with a DPUT": dict(PUTS=1, COMMANDS=0, ELECTIONS=2),
     "a transfer with R = 1 and a restart": dict(SMALL_READS=1, RESTARTS=1, COMMANDS=1, ELECTIONS=2),
     "a transfer with a move": dict(MOVES=1, COMMANDS=1, ELECTIONS=2),
     "a transfer between two commands": dict(ELECTIONS=3),

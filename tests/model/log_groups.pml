@@ -3,14 +3,15 @@
  * checker. docs/design/leader.md explains the protocol, and check.py runs the model.
  *
  * Three replicas store the key and both logs. An atomic command reads the key at the leader and
- * writes it through the log. A plain SET bypasses the log, and a GET reads a quorum. Any step may
- * happen at any time or never, which covers lost and delayed messages, pauses and crashes.
+ * writes it through the log. A DPUT bypasses the log. A GET reads a quorum, or the leader. Any step
+ * may happen at any time or never, which covers lost and delayed messages, pauses and crashes.
  *
  * A write is a bit, and a version of the key is the set of writes that it reflects. Merging is
  * their union. check_reads() and check_commands() assert these properties:
- *   - An atomic command sees every write that was acknowledged before it began.
+ *   - A command or a read at the leader sees every write that was acknowledged before it began.
  *   - Of two committed atomic commands, one has seen the other.
  *   - A GET sees every acknowledged write. So does a GET of one replica if all replicas stored it.
+ *     A command counts as acknowledged once it commits, so GETs of commands are linearizable.
  *
  * Defining WITHOUT as the number of a rule removes that rule.
  */
@@ -18,7 +19,7 @@
 #define LATEST_LOG_ADOPTED 2   /* A new leader adopts the latest log of a majority. */
 #define LEADER_MERGES 3        /* A leader first merges the key from a majority. */
 #define RESTART_ENDS_TERM 4    /* A leader does not resume its term after a restart. */
-#define SET_REACHES_LEADER 5   /* A SET needs the leader, and a majority in the leader's term. */
+#define REQUEST_AWAITS_REPORT 5 /* A request runs after a follower's report, or runs in trust. */
 #define GET_AWAITS_LOG 6       /* A replica delays a GET while it has an unapplied entry. */
 #define DROP_AFTER_APPLY 7     /* An entry is dropped only when a majority has applied it. */
 #define EPOCH_ENDS_TERM 8      /* A replica rejects the leaders of earlier configurations. */
@@ -30,7 +31,11 @@
 #define MISSED_TRANSFER_MARKED 14 /* A replica that missed the release verifies its reads. */
 #define LOST_REPLICA_ABSTAINS 15 /* A replica that lost its data does not count until it is back. */
 #define MOVE_COPIES 16         /* The replica that a move adds copies the key and the logs first. */
-#define SET_AWAITS_TARGET 17   /* During a transfer, a SET needs a leader even if there never was one. */
+#define PUT_SENT_AGAIN 17      /* A DPUT whose replicas report different terms is sent again. */
+#define NEW_LIST_MERGED 18     /* A leader merges again when it meets an unknown list of DPUTs. */
+#define NAMED_PUT_KEPT 19      /* A leader checks a key for each request until it has the named DPUT. */
+#define FOLLOWER_OBJECTS 20    /* A follower with an unreported DPUT refuses what ran in trust. */
+#define TRUST_RETRACTED 21     /* A resigning leader discards the entries that ran in trust. */
 
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -47,8 +52,11 @@
 #ifndef SMALL_READS
 #define SMALL_READS 0 /* Whether to check the reads of one replica. */
 #endif
-#ifndef SETS
-#define SETS 0
+#ifndef PUTS
+#define PUTS 0 /* Whether there is a DPUT, and requests that arrive and run in separate steps. */
+#endif
+#ifndef TRUST
+#define TRUST 0 /* Whether a leader may run requests before a follower has reported. */
 #endif
 #ifndef RESTARTS
 #define RESTARTS 0
@@ -69,7 +77,7 @@
 #define BEFORE 0
 #define DURING 1
 #define FINISHED 2
-#define SET_BIT 4 /* The two atomic commands are the bits 1 and 2. */
+#define PUT_BIT 4 /* The two atomic commands are the bits 1 and 2. */
 
 /*
  * One replica's copy of one log. `last_term` is the term of its last entry, which may be the empty
@@ -93,6 +101,10 @@ typedef Replica {
   bit merged;
   bit marked; /* It may lack writes that it has acknowledged, so it verifies its reads. */
   bit lost;
+  bit named;   /* Its list of direct writes has the DPUT. */
+  bit adopted; /* Its leader knows that list. */
+  bit missed;  /* A follower has named the DPUT to this leader. */
+  byte trusted; /* The uncommitted commands that this leader has run in trust. */
 }
 Replica node[3];
 
@@ -101,7 +113,20 @@ byte last_term;
 byte elections, restarts, losses, moves;
 bit reported;    /* Some replica has reported the release. */
 
+/* The DPUT's coordinator. */
+byte put_acks;   /* A bit for each replica that has stored the DPUT in this round. */
+byte put_first;  /* The bit of the coordinator, which stores it first. */
+byte put_term, put_config;
+bit put_spans_terms, put_was_sent_again;
+
+/* The one request that waits at a leader. */
+byte waiting;    /* The leader's number plus one, or 0. */
+bit has_report, is_checked;
+bit has_read;    /* It has read in trust, and awaits the confirmation of its leader's term. */
+bit has_missed;  /* That read has missed a write. */
+
 /* These only serve the properties. */
+byte owed;       /* The writes that were acknowledged when the waiting request arrived. */
 byte begun;      /* The writes that have begun. */
 byte acked;      /* The writes that were acknowledged. */
 byte acked_by_all;
@@ -127,7 +152,35 @@ byte decided;    /* The committed atomic commands. */
    (node[r].config == BEFORE || node[r].config == DURING && RULE(GET_CONSULTS_SOURCE) \
     -> AWAITED(r, A) : 0))
 
+#define FOLLOWS(s, r) (L(s).promise == L(r).promise && SAME_EPOCH(r, s) && COUNTS(s))
+#define OBJECTS(s) ((node[s].named || !node[s].adopted) && RULE(FOLLOWER_OBJECTS))
+#define SEES(r) (node[r].store | node[r].view)
+#define MAY_RUN(r) \
+  (SERVES(r) && node[r].merged && waiting == r + 1 && !has_read && \
+   (has_report || TRUST || !RULE(REQUEST_AWAITS_REPORT)) && \
+   (!node[r].missed || is_checked || (node[r].store & PUT_BIT)))
+
+inline end_request() {
+  waiting = 0; owed = 0; has_report = 0; is_checked = 0; has_read = 0; has_missed = 0
+}
+
+/* The replica r begins a term or a life, with an empty list of direct writes. */
+inline start_list(r) {
+  node[r].named = 0;
+  node[r].adopted = 0;
+  node[r].missed = 0;
+  node[r].trusted = 0;
+  if :: waiting == r + 1 -> end_request() :: else fi
+}
+
 inline resign(r) {
+  if
+  :: node[r].trusted != 0 && RULE(TRUST_RETRACTED) ->
+    L(r).held = L(r).held & ~node[r].trusted;
+    L(r).length = L(r).length - (node[r].trusted == 3 -> 2 : 1)
+  :: else
+  fi;
+  if :: L(r).leads -> start_list(r) :: else fi;
   L(r).leads = 0;
   L(r).established = 0;
   if
@@ -160,6 +213,8 @@ inline check_commands() {
 }
 
 inline forget(r) {
+  start_list(r);
+  if :: put_first == 1 << r -> put_acks = 0; put_first = 0 :: else fi;
   g = 0;
   do
   :: g < 2 -> L(r).leads = 0; L(r).established = 0; L(r).released = 0; g++
@@ -177,6 +232,7 @@ inline wipe(r) {
   :: else -> break
   od;
   node[r].store = 0;
+  put_acks = put_acks & ~(1 << r);
   node[r].marked = 0
 }
 
@@ -217,6 +273,8 @@ end:
       last_term++;
       resign(r);
       resign(s);
+      start_list(r);
+      start_list(s);
       if
       :: RULE(LATEST_LOG_ADOPTED) &&
          (L(s).last_term > L(r).last_term || HAS_LOG_OF(s, r)) -> copy_log(r, s)
@@ -232,14 +290,16 @@ end:
     :: d_step {
       L(r).leads && SAME_EPOCH(r, s) && (L(s).promise <= L(r).promise || !RULE(OLD_TERMS_REFUSED)) ->
       resign(s);
+      if :: L(s).promise != L(r).promise -> start_list(s) :: else fi;
       L(s).promise = L(r).promise;
-      copy_log(s, r);
+      if :: node[r].trusted != 0 && OBJECTS(s) :: else -> copy_log(s, r) fi;
       L(s).released = L(s).released | L(r).released
     }
     /* The leader r learns that s has its log, and commits, applies and answers. */
     :: d_step {
       L(r).leads && HAS_LOG_OF(s, r) && COUNTS(s) ->
       L(r).established = 1;
+      node[r].trusted = 0;
       node[r].store = node[r].store | L(r).held;
       decided = decided | (L(r).held & 3);
       acked = acked | (L(r).held & 3);
@@ -269,29 +329,76 @@ end:
       fi;
       node[r].merged = 1
     }
+    /* A request arrives at the leader r. */
+    :: d_step { PUTS && SERVES(r) && waiting == 0 -> waiting = r + 1; owed = acked }
+    /* The follower s reports its list to the leader r, which thereby confirms its term. */
+    :: d_step {
+      PUTS && L(r).leads && OWNS(r) && FOLLOWS(s, r) ->
+      if
+      :: (node[r].trusted != 0 || waiting == r + 1 && has_read) && OBJECTS(s) -> resign(r)
+      :: else ->
+        if :: !node[s].adopted && RULE(NEW_LIST_MERGED) -> node[r].merged = 0 :: else fi;
+        node[s].adopted = 1;
+        node[r].missed = node[r].missed | node[s].named;
+        node[s].named = 0;
+        node[r].trusted = 0;
+        if
+        :: waiting == r + 1 && has_read -> assert(!has_missed); end_request()
+        :: else -> has_report = has_report || waiting == r + 1
+        fi
+      fi
+    }
+    /* The leader r reconciles the key of the waiting request with s. */
+    :: d_step {
+      waiting == r + 1 && SERVES(r) && node[r].missed && COUNTS(s) && L(s).promise >= L(r).promise ->
+      node[r].store = node[r].store | node[s].store;
+      is_checked = 1;
+      node[r].missed = RULE(NAMED_PUT_KEPT)
+    }
+    /* The leader r executes the waiting request as a read. */
+    :: d_step {
+      MAY_RUN(r) ->
+      has_missed = (owed & ~SEES(r)) != 0;
+      if
+      :: TRUST && !has_report -> has_read = 1
+      :: else -> assert(!has_missed); end_request()
+      fi
+    }
     /* The leader r executes the next atomic command. */
     :: d_step {
-      SERVES(r) && node[r].merged && (begun & COMMANDS) == 0 ->
+      (PUTS -> MAY_RUN(r) : SERVES(r) && node[r].merged) && COMMANDS != 0 &&
+      (begun & COMMANDS) == 0 ->
       bit_of = (begun & 1 -> 2 : 1);
       begun = begun | bit_of;
-      stale = stale | ((acked & ~(node[r].store | node[r].view)) != 0 -> bit_of : 0);
+      stale = stale | (((PUTS -> owed : acked) & ~SEES(r)) != 0 -> bit_of : 0);
+      node[r].trusted = node[r].trusted | (TRUST && !has_report -> bit_of : 0);
+      end_request();
       in_order = ((node[r].store | node[r].view) & 1) != 0;
       node[r].view = node[r].view | bit_of;
       L(r).held = L(r).held | bit_of;
       L(r).length++
     }
-    /* The replicas r and s store a SET, which is then acknowledged. It needs no leader if neither
-       has known one, because a later leader merges the key from one of them. */
+    /* The replica r stores the DPUT, and acknowledges it with its term. */
     :: d_step {
-      SETS && !(begun & SET_BIT) && OWNS(r) && node[r].config == node[s].config &&
-      COUNTS(r) && COUNTS(s) &&
-      (SERVES(r) && L(s).promise == L(r).promise || !RULE(SET_REACHES_LEADER) ||
-       L(r).promise == 0 && L(s).promise == 0 &&
-       (node[r].config != DURING || !RULE(SET_AWAITS_TARGET))) ->
-      begun = begun | SET_BIT;
-      acked = acked | SET_BIT;
-      node[r].store = node[r].store | SET_BIT;
-      node[s].store = node[s].store | SET_BIT
+      PUTS && !(acked & PUT_BIT) && OWNS(r) && COUNTS(r) && !(put_acks & 1 << r) &&
+      (put_acks == 0 || put_config == node[r].config) ->
+      node[r].store = node[r].store | PUT_BIT;
+      node[r].named = L(r).promise != 0 && !L(r).leads;
+      if
+      :: put_acks == 0 ->
+        put_first = 1 << r; put_term = L(r).promise; put_config = node[r].config; put_spans_terms = 0
+      :: else -> put_spans_terms = put_spans_terms || put_term != L(r).promise
+      fi;
+      put_acks = put_acks | 1 << r
+    }
+    /* The coordinator has a majority. It answers, or sends the DPUT once more. */
+    :: d_step {
+      (put_acks & (put_acks - 1)) != 0 ->
+      if
+      :: put_spans_terms && !put_was_sent_again && RULE(PUT_SENT_AGAIN) -> put_was_sent_again = 1
+      :: else -> acked = acked | PUT_BIT; put_was_sent_again = 0
+      fi;
+      put_acks = 0; put_first = 0; put_term = 0; put_config = 0; put_spans_terms = 0
     }
     /* The leader of the source releases the partition. */
     :: d_step {
@@ -325,6 +432,7 @@ end:
       resign(r);
       node[r].view = 0;
       node[r].merged = 0;
+      start_list(r);
       node[r].config = config
     }
     :: d_step {

@@ -200,7 +200,7 @@
   X(lock_awaits_release_forever, "a transaction hangs at the target of a stalled transfer")        \
   X(reads_delay_release, "constant reads keep a log from releasing its partitions")                \
   X(returned_read_overtaken, "a read that a leader gives back sees its pipeline's later write")    \
-  X(set_without_leader, "a SET is acknowledged without the leader")                                \
+  X(set_without_leader, "a strict SET bypasses the log")                                           \
   X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
   X(missed_put_commits, "a leader keeps its term although a request has missed a DPUT")            \
   X(request_precedes_reports, "a request runs before the followers have named their DPUTs")        \

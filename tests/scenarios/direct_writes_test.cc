@@ -79,6 +79,15 @@ TEST_P(MissedPut, IsSeenByAnIncrement) {
   EXPECT_EQ(run(3, get()).state.siblings.size(), 1U);
 }
 
+TEST_P(MissedPut, IsSeenByACommandThatOutlastsItsLeadersIsolation) {
+  isolate(1);
+  const ClientToken token = submit(1, increment());
+  pass_ms(400);
+  heal();
+  EXPECT_EQ(await(token).integer, 11);
+  elections_ = elections();
+}
+
 TEST_P(MissedPut, IsSeenAfterItsOnlyReachableReplicaHasRestarted) {
   world_.restart(3);
   break_link(1, 2);

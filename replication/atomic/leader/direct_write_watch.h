@@ -33,7 +33,7 @@ class DirectWriteWatch {
   /// Returns true if a request has missed a write or too many are missing, so the term must end.
   bool has_failed() const { return has_failed_; }
   /// Returns true if the uncommitted entries may rest on outdated keys, and must not survive.
-  bool doubts_entries() const { return mode_ == Mode::kSwitching; }
+  bool doubts_entries() const { return mode_ != Mode::kChecking; }
 
   Ticket admit(Now now);
   /// Returns true if the request may use keys. The following calls then refer to that request.
