@@ -88,21 +88,15 @@ constexpr bool is_write(OpKind kind) {
          kind == OpKind::kModify;
 }
 
-/// The kinds of atomic command. types/string/string_change.h encodes the arguments of the
-/// string commands.
+/// The kinds of atomic command.
 enum class Modification : uint8_t {
   kNone = 0,
-  kSet,               // SETNX, GETSET, and SET with NX, XX, GET or KEEPTTL.
-  kDelete,            // DEL, UNLINK
-  kGetDelete,         // GETDEL
-  kAppend,            // APPEND
-  kSetRange,          // SETRANGE
-  kIncrement,         // INCR, DECR, INCRBY, DECRBY
-  kIncrementByFloat,  // INCRBYFLOAT
-  /// The EXPIRE commands and GETEX with a TTL. They keep all concurrent versions of the value.
-  kExpire,
-  kPersist,   // PERSIST, GETEX PERSIST
-  kBitfield,  // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
+  /// A SET that reads the key first, because of its options or because counters merge. It is not a
+  /// types::Command, so that its value is never copied.
+  kSet,
+  kDelete,  // DEL and UNLINK, and the deletions of commands such as RENAME.
+  /// Like kCommand, for a write to a string or a key's TTL, which may rewrite the whole value.
+  kValueCommand,
   /// A script, EXEC or multi-key command. ShardPorts::make_procedure() decodes the operation's
   /// value.
   kProcedure,
@@ -128,15 +122,10 @@ using OpFlags = uint32_t;
 
 /// Bits of Operation::flags.
 namespace op_flag {
-inline constexpr OpFlags kIfAbsent = 1U << 0;   // The NX option of SET.
-inline constexpr OpFlags kIfPresent = 1U << 1;  // The XX option of SET.
-inline constexpr OpFlags kReturnOld = 1U
-                                      << 2;  // The GET option of SET, which returns the old value.
-inline constexpr OpFlags kKeepExpiry = 1U << 3;       // The KEEPTTL option of SET and DPUT.
-inline constexpr OpFlags kExpireIfNone = 1U << 4;     // EXPIRE NX
-inline constexpr OpFlags kExpireIfAny = 1U << 5;      // EXPIRE XX
-inline constexpr OpFlags kExpireIfLater = 1U << 6;    // EXPIRE GT
-inline constexpr OpFlags kExpireIfEarlier = 1U << 7;  // EXPIRE LT
+inline constexpr OpFlags kIfAbsent = 1U << 0;    // The NX option of SET.
+inline constexpr OpFlags kIfPresent = 1U << 1;   // The XX option of SET.
+inline constexpr OpFlags kReturnOld = 1U << 2;   // The GET option of SET.
+inline constexpr OpFlags kKeepExpiry = 1U << 3;  // The KEEPTTL option of SET and DPUT.
 // Makes a read return all concurrent versions of the key, as DGET does, without applying the
 // conflict resolver.
 inline constexpr OpFlags kWantState = 1U << 8;
@@ -182,9 +171,8 @@ inline constexpr OpFlags kWantEffects = 1U << 23;
 /// The bits of Outcome::effects. They report side effects that keyspace events need but the reply
 /// does not show.
 namespace effect {
-inline constexpr uint8_t kCreated = 1;    // The write created the key.
-inline constexpr uint8_t kRemoved = 2;    // The write removed the key.
-inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
+inline constexpr uint8_t kCreated = 1;  // The write created the key.
+inline constexpr uint8_t kRemoved = 2;  // The write removed the key.
 }  // namespace effect
 
 /// The quorum that a request asks for. kAsConfigured selects the configured value, capped at the
@@ -217,8 +205,7 @@ struct Operation {
   Value value;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
   uint64_t expire_at_ms = 0;
-  uint64_t expired_by_ms = 0;  // It is read and transmitted only for kRemoveExpiredFields.
-  int64_t operand = 0;  // The client's number: the increment of INCRBY or the offset of SETRANGE.
+  uint64_t expired_by_ms = 0;   // It is read and transmitted only for kRemoveExpiredFields.
   int64_t replicas_wanted = 0;  // How many other replicas a WAIT waits for.
   /// The highest timestamp that the coordinator may give a forwarded SET, or 0 for no limit.
   Stamp fence = 0;
@@ -242,7 +229,8 @@ struct Operation {
   }
 };
 
-/// The numbers are stored in the partitions' logs and must not change. The number 6 is unused.
+/// The numbers are stored in the partitions' logs and must not change. The numbers 6 and 17 are
+/// unused.
 enum class OutcomeCode : uint8_t {
   kOk = 0,
   kNoReplicas,     // Too few nodes are up. Nothing was applied.
@@ -262,10 +250,9 @@ enum class OutcomeCode : uint8_t {
   kOverflow,       // An increment or decrement would overflow.
   kNanOrInfinity,  // INCRBYFLOAT would produce NaN or infinity.
   kTooLong,        // The value would exceed `proto-max-bulk-len`.
-  kBadOffset,
   /// The command needs a single value, but the key has concurrent versions that the conflict
   /// resolver could not merge.
-  kConflict,
+  kConflict = 18,
   kStorageFull,  // This node's disk is full and no other node took over. Nothing was applied.
   /// This node's disk is read-only and no other node took over. Nothing was applied.
   kStorageReadOnly,
@@ -341,7 +328,7 @@ struct Outcome {
   /// With kNoReplicas, true if enough nodes are up for a sloppy quorum. It is never transmitted.
   bool has_sloppy_quorum = false;
   bool has_value = false;  // False if `value` is nil or a types::Command's RESP reply.
-  bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
+  bool applied = false;    // True if the write took effect. SETNX reports this as 1 or 0.
   /// True if `value` holds the reply to a read with kWantAnswer.
   bool is_answered = false;
   /// True if a read with kWantState has left out elements of a large collection or string.
@@ -353,7 +340,7 @@ struct Outcome {
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   /// With kWantEffects, the keyspace events that a types::Command has reported, one bit for each.
   uint64_t events = 0;
-  int64_t integer = 0;  // The integer reply to a command such as DEL, INCR, APPEND or WAIT.
+  int64_t integer = 0;  // The integer reply to a command such as DEL, INCR or WAIT.
   /// The result that only one kind of request has. These share their space, as outcomes are many.
   std::variant<std::monostate, VersionFingerprint, ElementCount, KeyUsage, OvertakenSet,
                FieldRemoval>
@@ -361,7 +348,7 @@ struct Outcome {
   /// The memory that the write of a types::Command takes besides its arguments.
   uint64_t memory_bytes = 0;
   Dot dot;  // The id of the version that was written, or zero if nothing was written.
-  /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
+  /// The string result, such as the old value for GETDEL, or a types::Command's RESP reply.
   Value value;
   uint64_t epoch = 0;
   /// The cluster time at which a read took effect, against which the TTLs in `state` must be

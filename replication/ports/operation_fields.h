@@ -103,7 +103,7 @@ void fields(auto& io, Of<Operation> auto& operation) {
   io.choice(operation.kind, OpKind::kWaitForReplicas);
   io.choice(operation.modification, Modification::kTidyCounters);
   io(operation.tag, quorum.r, quorum.w, quorum.dw, quorum.pr, quorum.pw);
-  io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms, operation.operand);
+  io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms);
   io.varint(operation.replicas_wanted, operation.fence, operation.stamp_above,
             operation.expected_digest);
   io.varint(operation.forwarded_ms, operation.blocked_since);

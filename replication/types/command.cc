@@ -4,10 +4,11 @@
 
 namespace kindred::codec {
 
-/// The arguments come first, so that argument_count() can read their number.
+/// The offsets and the arguments come first, for edited_offsets() and argument_count().
 void fields(auto& io, Of<types::Command> auto& command) {
-  io(command.args, command.name, command.resp_version, command.popped_type, command.seed);
-  io(command.memory_bytes_max, command.priority_keys);
+  io(command.edited_offsets, command.args, command.name, command.resp_version);
+  io(command.popped_type, command.seed, command.priority_keys);
+  io.varint(command.memory_bytes_max, command.sent_ms);
 }
 
 }  // namespace kindred::codec
@@ -32,9 +33,20 @@ bool decode_command(std::string_view bytes, Command* command) {
 }
 
 size_t argument_count(const Operation& operation) {
-  return operation.modification == Modification::kCommand
-             ? ByteReader(operation.value.bytes()).number<uint32_t>()
-             : 0;
+  uint32_t offsets = 0;  // A write to a collection has none.
+  uint32_t arguments = 0;
+  if (operation.modification == Modification::kCommand) {
+    codec::Reader{ByteReader(operation.value.bytes())}.varint(offsets, arguments);
+  }
+  return arguments;
+}
+
+Command::Offsets edited_offsets(const Operation& operation) {
+  Command::Offsets offsets;
+  if (operation.modification == Modification::kValueCommand) {
+    codec::Reader{ByteReader(operation.value.bytes())}(offsets);
+  }
+  return offsets;
 }
 
 }  // namespace kindred::types

@@ -13,8 +13,11 @@ namespace kindred::types {
 class Key;
 
 /// A command on one key, as it travels to the node that holds the key. It is the value of a read
-/// with op_flag::kWantAnswer, or of a write with Modification::kCommand. It owns no data.
+/// with op_flag::kWantAnswer, or of a write with Modification::kCommand or kValueCommand. It owns
+/// no data.
 struct Command {
+  using Offsets = boost::container::small_vector<uint64_t, 1>;
+
   std::string_view name;  // Selects the handler.
   boost::container::small_vector<std::string_view, 8> args = {};
   uint8_t resp_version = 2;
@@ -27,6 +30,10 @@ struct Command {
   /// sets Outcome::is_skipped.
   std::vector<KeyRef> priority_keys = {};
   uint8_t popped_type = kTypeString;
+  uint64_t sent_ms = 0;  // The time at the client's node, from which a key's new TTL counts.
+  /// The bytes at which SETRANGE, SETBIT or BITFIELD writes. The write may have to pad the string
+  /// up to them, so they determine its cost.
+  Offsets edited_offsets = {};
 };
 
 /// Runs a command's handler on `key`, and stores the reply in the outcome's `value`. The server
@@ -37,7 +44,9 @@ using Interpreter = void (*)(const Command& command, Key& key, Outcome* outcome)
 void encode_command(const Command& command, std::string* bytes);
 /// Returns false if the input is malformed. The command points into `bytes`.
 [[nodiscard]] bool decode_command(std::string_view bytes, Command* command);
-/// Returns the number of arguments of a write that is a command, and 0 for any other operation.
+/// Returns the number of arguments of a write to a collection, and 0 for any other operation.
 [[nodiscard]] size_t argument_count(const Operation& operation);
+/// Returns the Command::edited_offsets of an operation, without decoding its arguments.
+[[nodiscard]] Command::Offsets edited_offsets(const Operation& operation);
 
 }  // namespace kindred::types

@@ -48,7 +48,7 @@ TypesByTag index_types_by_tag() {
 
 }  // namespace
 
-/// A string has no elements. mutate() executes its writes, and string_read.h has its reads.
+/// A string has no elements. string_read.h and string_write.h have its functions.
 const DataType& string_type() {
   static const OpaqueType type("string");
   return type;
@@ -72,12 +72,9 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
   }
   switch (operation.modification) {
     case Modification::kDelete:
-    case Modification::kExpire:
-    case Modification::kPersist:
       return LeaderlessMode::kUses;
     case Modification::kSet:
-    case Modification::kIncrement:
-    case Modification::kIncrementByFloat:
+    case Modification::kValueCommand:
     case Modification::kCommand:
     case Modification::kEvict:
     case Modification::kProcedure:
@@ -90,16 +87,13 @@ LeaderlessMode leaderless_mode(const Operation& operation) {
 }
 
 std::optional<Operation> as_counter_write(const Operation& operation) {
-  const Modification change =
-      operation.kind == OpKind::kSet ? Modification::kSet : operation.modification;
-  if (operation.has_flag(op_flag::kMergeable | op_flag::kReturnOld) ||
-      (change != Modification::kSet && change != Modification::kIncrement &&
-       change != Modification::kIncrementByFloat)) {
+  if ((operation.kind != OpKind::kSet && operation.modification != Modification::kSet) ||
+      operation.has_flag(op_flag::kMergeable | op_flag::kReturnOld)) {
     return std::nullopt;
   }
   std::optional<Operation> write = operation;
   write->kind = OpKind::kModify;
-  write->modification = change;
+  write->modification = Modification::kSet;
   // Without a replica, a conditional SET would take the key for missing and overwrite it.
   const bool is_conditional = operation.has_flag(op_flag::kIfPresent | op_flag::kIfAbsent);
   write->flags |= op_flag::kMergeable | (is_conditional ? 0 : op_flag::kAddsFirst);

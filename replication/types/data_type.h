@@ -178,8 +178,8 @@ inline constexpr std::array kDataTypes = {
 /// Returns whether and how an operation of any kind can do without the partition's leader.
 [[nodiscard]] LeaderlessMode leaderless_mode(const Operation& operation);
 
-/// Returns a SET or an increment of a string in the form that it has in a keyspace with mergeable
-/// counters, or nullopt for any other operation. A SET there must read the increments first.
+/// Returns a SET in the form that it has in a keyspace with mergeable counters, where it must read
+/// the increments first. Returns nullopt for any other operation.
 [[nodiscard]] std::optional<Operation> as_counter_write(const Operation& operation);
 
 }  // namespace kindred::types

@@ -56,9 +56,9 @@ void Key::run(Interpreter interpreter, std::string_view command, Outcome* outcom
   }
 }
 
-const ClientContext& Key::client_context() const {
-  static const ClientContext kNone;
-  return operation_ != nullptr ? operation_->context : kNone;
+const Operation& Key::operation() const {
+  static const Operation kNone;
+  return operation_ != nullptr ? *operation_ : kNone;
 }
 
 void Key::fail(const Outcome& error) {
@@ -184,14 +184,19 @@ bool Key::has_field_conflicts() {
   return is_found;
 }
 
-bool Key::write(uint8_t type, EditElements edit, bool replaces) {
+bool Key::may_write() {
   KINDRED_ASSERT(!after_write_, "A command writes at most once.");
   if (staged_ == nullptr) {
     fail(OutcomeCode::kStorageFailed);  // A faulty peer has sent a write as a read.
   }
-  if (result_.code != OutcomeCode::kOk) {
-    return false;
-  }
+  return result_.code == OutcomeCode::kOk;
+}
+
+bool Key::write(const ValueEdit& edit) {
+  return may_write() && note_written(staged_->apply(*operation_, *context_, &edit));
+}
+
+bool Key::write(uint8_t type, EditElements edit, bool replaces) {
   const auto apply = [&](ElementEditor& editor, const MutationLimits& limits) {
     const bool is_changed = edit(editor, limits);
     if (result_.code != OutcomeCode::kOk) {
@@ -199,10 +204,16 @@ bool Key::write(uint8_t type, EditElements edit, bool replaces) {
     }
     return is_changed && result_.code == OutcomeCode::kOk;
   };
+  if (!may_write()) {
+    return false;
+  }
   const ElementEdit checked{type, apply, replaces};
   StagingContext context = *context_;
   context.edit = &checked;
-  const Outcome written = staged_->run(*operation_, context);
+  return note_written(staged_->run(*operation_, context));
+}
+
+bool Key::note_written(const Outcome& written) {
   after_write_.emplace(pages::WorkScope::kMayBlock);
   fail(written);
   result_.applied = written.applied;

@@ -58,8 +58,8 @@ class Key {
   /// Returns the time that a write records. See StagingContext::clock_ms().
   uint64_t clock_ms() const;
   uint64_t memory_bytes_max() const { return memory_bytes_max_; }
-  /// Returns the versions that the client of a DPUT or DDEL has seen.
-  const ClientContext& client_context() const;
+  /// Returns the operation that has brought a write, or an empty one for a read.
+  const Operation& operation() const;
   void fail(const Outcome& error);
   void fail(OutcomeCode code) { fail(failure(code)); }
   /// Reports effect bits that a comparison of the key before and after the write does not show.
@@ -83,9 +83,13 @@ class Key {
   /// Applies an edit after checking the type, and returns whether it changed the key.
   /// With `replaces`, the edit starts from an empty collection whatever the key holds.
   bool write(uint8_t type, EditElements edit, bool replaces = false);
+  /// Changes the whole value or the TTL. See string/string_write.h.
+  bool write(const ValueEdit& edit);
 
  private:
   void open();
+  bool may_write();
+  bool note_written(const Outcome& written);
 
   const State* state_ = nullptr;
   const Collection* all_ = nullptr;

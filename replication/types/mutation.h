@@ -1,19 +1,17 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
-#include <string_view>
-#include <vector>
+#include <optional>
 
+#include "replication/base/function_ref.h"
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
-#include "replication/types/string/bitfield.h"
 
 namespace kindred::types {
 
-class ChunkedString;
+struct StringEdit;
 
 /// Returns the key's newest unexpired version (last write wins), or null if there is none. The
 /// pointer refers into `state`. For a collection the result is just one element, so use
@@ -26,6 +24,13 @@ class ChunkedString;
 [[nodiscard]] uint64_t kept_expiry_ms(const State& state, const Keyspace* keyspace,
                                       uint64_t now_ms);
 
+/// Returns `expire_at_ms` or, if that is 0, the expiry time that `keyspace` gives to new keys.
+inline uint64_t expiry_or_default(uint64_t expire_at_ms, const Keyspace* keyspace,
+                                  uint64_t now_ms) {
+  const bool has_default = keyspace != nullptr && keyspace->ttl_ms != 0;
+  return expire_at_ms == 0 && has_default ? now_ms + keyspace->ttl_ms : expire_at_ms;
+}
+
 /// What a string command, DEL or TTL change does to the value that clients see. StagedKey turns it
 /// into versions with timestamps.
 struct Mutation {
@@ -37,9 +42,10 @@ struct Mutation {
     kKeepSiblings,
   };
   Effect effect = Effect::kNothing;
-  Value value;
+  Value value = {};
   uint64_t expire_at_ms = 0;
-  Outcome outcome;  // The reply to send once the write succeeds.
+  bool applied = effect != Effect::kNothing;
+  OutcomeCode code = OutcomeCode::kOk;
 };
 
 /// Whether other sites accept writes of the key independently, as they do with local quorums.
@@ -52,50 +58,37 @@ struct MutationLimits {
   bool is_hint = false;  // True if the state consists only of a fallback node's hints.
 };
 
-inline bool is_ttl_change(const Operation& operation) {
-  return operation.modification == Modification::kExpire ||
-         operation.modification == Modification::kPersist;
-}
+/// A change of a key's whole value or of its TTL. See Key::write(). If the key is a collection,
+/// StagedKey translates the result into changes of its elements.
+struct ValueEdit {
+  static constexpr uint64_t kAllBytes = UINT64_MAX;
 
-/// Returns whether the operation replies with the current value or computes the new one from it.
-[[nodiscard]] bool needs_old_value(const Operation& operation);
+  /// Computes the change. `old` is the key's value as a client sees it, or null if the key does not
+  /// exist. The function may be called more than once.
+  FunctionRef<Mutation(const Sibling* old, const MutationLimits&)> compute;
+  uint64_t bytes_read = 0;  // How many leading bytes of the old value `compute` needs.
+  std::optional<Value>* old_value = nullptr;  // If it is set, it receives the old value.
+  bool changes_ttl = false;
+  bool is_increment = false;
+  /// If it is set, a chunked string applies it in place instead of calling `compute`.
+  StringEdit* in_place = nullptr;
 
-/// Computes the effect and reply of a string command, DEL or TTL change, without applying it.
-/// `old` is the key's value as a client sees it, or null if the key does not exist. If the key is a
-/// collection, StagedKey translates the result into changes of its elements.
-[[nodiscard]] Mutation mutate(const Operation& operation, const Sibling* old, uint64_t now_ms,
-                              const MutationLimits& limits);
+  /// If this is not 0, the key must hold a string without unresolved siblings, or be missing.
+  uint64_t bytes_needed() const { return old_value != nullptr ? kAllBytes : bytes_read; }
+  /// Checks the key's type, stores `old_value` and calls `compute`.
+  [[nodiscard]] Mutation apply(const Sibling* old, const MutationLimits& limits) const;
+};
+
+/// Computes a Modification::kSet or kDelete.
+[[nodiscard]] Mutation set_or_delete(const Operation& operation, const Sibling* old,
+                                     uint64_t now_ms);
+
+/// Applies a DPUT, or a DDEL if `version` is null. The outcome has the client's next context. If it
+/// is kTooManySiblings, the caller must discard the state.
+[[nodiscard]] Outcome put_or_remove(State& state, const ClientContext& context, const Dot& dot,
+                                    const NewVersion* version, size_t siblings_max);
 
 /// Returns an error that reports how many concurrent versions are allowed and how many were found.
 [[nodiscard]] Outcome sibling_error(OutcomeCode code, size_t allowed, size_t found);
-
-/// An APPEND, SETRANGE, SETBIT or BITFIELD, prepared for an ordinary or a chunked string. The
-/// object must not outlive the operation.
-class StringEdit {
- public:
-  [[nodiscard]] static bool is_edit(const Operation& operation);
-
-  /// Prepares the edit of a string that has `size` bytes and may grow to `size_max`.
-  StringEdit(const Operation& operation, uint64_t size, uint64_t size_max);
-
-  /// Returns false if the command fails or has nothing to write.
-  bool writes() const { return writes_ && code_ == OutcomeCode::kOk; }
-  uint64_t size_after() const { return size_after_; }
-
-  /// Changes the string if writes() is true, and returns the reply.
-  [[nodiscard]] Outcome apply(ChunkedString* string) const;
-  [[nodiscard]] Outcome apply(std::string* string) const;
-
- private:
-  template <typename String>
-  Outcome apply_to(String& string) const;
-
-  OutcomeCode code_ = OutcomeCode::kOk;
-  bool writes_ = true;
-  uint64_t size_after_ = 0;
-  uint64_t offset_ = 0;
-  std::string_view patch_;
-  std::vector<BitfieldOp> fields_;
-};
 
 }  // namespace kindred::types

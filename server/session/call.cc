@@ -95,6 +95,12 @@ Operation Call::operation(OpKind kind, size_t key_index) {
   return operation;
 }
 
+Operation Call::deletion() {
+  Operation removal = operation(OpKind::kModify);
+  removal.modification = Modification::kDelete;
+  return removal;
+}
+
 void Call::submit(const Operation& operation, OutcomeRenderer render) {
   ReplySlot& own = slot();
   own.render = render;

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "protocol/command/command_spec.h"
-#include "replication/types/string/string_change.h"
 #include "server/session/hub.h"
 #include "server/session/request_memory.h"
 #include "server/session/session.h"
@@ -86,14 +85,8 @@ class Call final : public Arguments {
 
   /// Builds an operation on the key named by argument `key_index`.
   Operation operation(OpKind kind, size_t key_index = 1);
-  /// Builds an operation that applies `change` to the key in argument 1. `change` is one of the
-  /// structs in types::string_change.
-  template <typename Change>
-  Operation modification(Change change) {
-    Operation packed = operation(OpKind::kModify);
-    types::pack_change(std::move(change), &packed);
-    return packed;
-  }
+  /// Builds an operation that deletes the key in argument 1.
+  Operation deletion();
 
   /// Submits the operation, and calls `render` with its outcome. The node preserves the order of a
   /// connection's operations within each partition.

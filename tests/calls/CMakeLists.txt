@@ -1,3 +1,3 @@
-# Commands on collections for the tests that run shards without the server.
-add_library(kindred_calls STATIC typed_call.cc)
+# Commands for the tests that run shards without the server.
+add_library(kindred_calls STATIC string_call.cc typed_call.cc)
 target_link_libraries(kindred_calls PUBLIC kindred_data)

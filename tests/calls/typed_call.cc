@@ -160,6 +160,9 @@ Operation operation_for(const KeyRef& key, const TypedCall& call) {
 }
 
 void interpret(const Command& command, Key& key, Outcome* outcome) {
+  if (interpret_string_call(command, key, outcome)) {
+    return;
+  }
   TypedCall call{.type = command.popped_type, .seed = command.seed};
   PackedDecoder(command.name).read(&call.what, &call.integer);
   call.arguments.assign(command.args.begin(), command.args.end());

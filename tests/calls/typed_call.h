@@ -6,6 +6,7 @@
 
 #include "replication/ports/operation.h"
 #include "replication/types/command.h"
+#include "tests/calls/string_call.h"
 
 // Commands on collections for the simulator and for other tests that run shards without the server.
 // They call the same typed functions as the Redis commands.
@@ -54,7 +55,7 @@ struct TypedCall {
 /// The result owns its value.
 [[nodiscard]] Operation operation_for(const KeyRef& key, const TypedCall& call);
 
-/// The types::Interpreter of those operations.
+/// The types::Interpreter of those operations and of the string calls.
 void interpret(const types::Command& command, types::Key& key, Outcome* outcome);
 
 }  // namespace kindred::calls

@@ -32,7 +32,7 @@
   X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \
   X(set_not_repeated, "an acknowledgement with a higher dot is ignored")                           \
   X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
-  X(leaderless_incr, "INCR runs without a leader during a network partition")                      \
+  X(leaderless_incr, "INCR and APPEND run without a leader during a network partition")            \
   X(leaderless_set_nx, "SET NX runs without a leader during a network partition")                  \
   X(lock_free_by_own_clock, "SET NX treats a key as expired without allowing for clock error")     \
   X(collection_deleted_by_timestamp, "DEL of a hash removes elements that it did not see")         \

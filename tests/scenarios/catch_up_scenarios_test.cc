@@ -46,11 +46,11 @@ class CatchUp : public testing::Test {
     return calls::operation_for(
         key_, {.what = what, .type = type, .arguments = {names.begin(), names.end()}});
   }
-  Operation modify(Modification modification) {
+  Operation modify(calls::Change change) {
     Operation operation;
     operation.key = key_;
     operation.kind = OpKind::kModify;
-    operation.modification = modification;
+    calls::set_change(&operation, change);
     return operation;
   }
   ClientToken submit(NodeId node, const Operation& operation) {
@@ -342,11 +342,11 @@ TEST_F(CatchUp, ScanFindsAKeyWhoseSummariesDiffer) {
 }
 
 TEST_F(CatchUp, ScanIgnoresARemovedTtl) {
-  Operation expire = modify(Modification::kExpire);
+  Operation expire = modify(StringCall::kExpire);
   expire.expire_at_ms = world_.now.cluster_ms + 5000;
   run(1, expire);
   set_reachable(1, false);
-  run(2, modify(Modification::kPersist));
+  run(2, modify(StringCall::kPersist));
   return_without_log(1);
   world_.now.cluster_ms += 10'000;
   EXPECT_EQ(scan().size(), 1U);

@@ -26,15 +26,15 @@ class Databases : public testing::Test {
   static std::string key_in(DatabaseId database, const std::string& name) {
     return full_key(database, key_slot(name), name);
   }
-  void send(const std::string& key, OpKind kind, Modification what, uint64_t lives_ms) {
+  void send(const std::string& key, OpKind kind, calls::Change what, uint64_t lives_ms) {
     Operation operation;
     operation.kind = kind;
-    operation.modification = what;
+    calls::set_change(&operation, what);
     operation.key = record::make_key(key, exchange_test::kPartitions);
     operation.expire_at_ms = lives_ms != 0 ? world_.now.cluster_ms + lives_ms : 0;
     world_.peer(1).shard().submit(++world_.tokens, operation, world_.now);
   }
-  const Outcome& run(const std::string& key, OpKind kind, Modification what = Modification::kNone,
+  const Outcome& run(const std::string& key, OpKind kind, calls::Change what = Modification::kNone,
                      uint64_t lives_ms = 0) {
     send(key, kind, what, lives_ms);
     world_.settle();
@@ -217,7 +217,7 @@ TEST_F(MigratedVersions, SweepLastsUntilItsErasuresAreDurable) {
 TEST_F(MigratedVersions, SweepLastsWhileALogCouldRestoreAnOldLocation) {
   Operation increment;
   increment.kind = OpKind::kModify;
-  increment.modification = Modification::kIncrement;
+  calls::set_change(&increment, StringCall::kIncrement);
   const std::string name = "k1";
   increment.key = ref(name);
   world_.peer(1).shard().submit(++world_.tokens, increment, world_.now);
@@ -350,7 +350,7 @@ TEST_F(Expiry, ReplicaThatMissedPersistCausesNoNotification) {
   watch();
   write("k", 5000);
   world_.is_cut = [](NodeId, NodeId to) { return to == 3; };
-  run("k", OpKind::kModify, Modification::kPersist);
+  run("k", OpKind::kModify, StringCall::kPersist);
   EXPECT_EQ(told_within(6000), Names{});
   world_.is_cut = nullptr;
   world_.pass_ms(5000);

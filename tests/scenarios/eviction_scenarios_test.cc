@@ -118,7 +118,7 @@ TEST_F(Eviction, SparesAKeyWhoseTtlWasJustRemoved) {
   expiring.expire_at_ms = world_.now.cluster_ms + 60'000;
   run(1, expiring);
   const Operation eviction = eviction_of(stored(1));
-  run(2, modify(Modification::kPersist));
+  run(2, modify(StringCall::kPersist));
   EXPECT_FALSE(run(3, eviction).applied);
   EXPECT_EQ(read(1), "v");
 }

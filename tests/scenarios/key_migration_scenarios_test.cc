@@ -116,8 +116,7 @@ class RoutedCluster {
       const std::string name = "q:" + std::to_string(key % 3) + ":" + std::to_string(key);
       Operation operation;
       operation.kind = OpKind::kModify;
-      operation.modification = Modification::kIncrement;
-      operation.operand = 1;
+      calls::set_change(&operation, StringCall::kIncrement);
       operation.key = router.layout().client_key(0, name);
       const ClientToken token = ++cluster.world.tokens;
       cluster.asked_[token] = key;

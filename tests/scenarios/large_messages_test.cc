@@ -13,7 +13,7 @@ class LargeMessages : public LeaderCluster {
   static constexpr uint64_t kPromptMs = 200;  // The request timeout is five times as long.
 
   Operation large_write() const {
-    return modify(Modification::kAppend, std::string(kLargeValueBytes, 'v'), kOther);
+    return modify(StringCall::kAppend, std::string(kLargeValueBytes, 'v'), kOther);
   }
   static bool is_large(const Message& message) {
     return carries_entries(message) &&

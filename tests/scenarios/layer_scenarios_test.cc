@@ -417,8 +417,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
   // Only node 3 has the write, and it is unresponsive. A command must not succeed without it.
   world.is_cut = [](NodeId from, NodeId to) { return from >= 3 || to >= 3; };
   Operation increment = operation_on(key, OpKind::kModify);
-  increment.modification = Modification::kIncrement;
-  increment.operand = 1;
+  calls::set_change(&increment, StringCall::kIncrement);
   const ClientToken alone = submit(world, 1, increment);
   world.pass_ms(3'000);
   ASSERT_TRUE(world.peer(1).outcomes.contains(alone));

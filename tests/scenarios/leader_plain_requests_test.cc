@@ -205,7 +205,7 @@ TEST_F(PlainRequests, KeyThatWasSeenExpiredIsNotRevived) {
   run(1, write);
   pass_ms(95);
   delay(carries_entries);
-  submit(1, modify(Modification::kPersist));
+  submit(1, modify(StringCall::kPersist));
   pass_ms(5);
   const ClientToken early = submit(2, get());
   pass_ms(10);
@@ -221,7 +221,7 @@ TEST_F(PlainRequests, PipelineKeepsItsOrderWhenARequestIsLost) {
   };
   submit(4, set("a"), 1);
   for (const char* tail : {"b", "c", "d"}) {
-    submit(4, modify(Modification::kAppend, tail), 1);
+    submit(4, modify(StringCall::kAppend, tail), 1);
   }
   const ClientToken middle = submit(4, get(), 1);
   const ClientToken last = submit(4, set("e"), 1);
@@ -418,7 +418,7 @@ TEST_F(PlainRequests, ReadThatAwaitsItsTurnSeesARenewedTtl) {
   const ClientToken behind = submit(2, get(kOther), /*connection=*/1);
   hop();
   hop();
-  Operation renew = modify(Modification::kExpire, {}, kOther);
+  Operation renew = modify(StringCall::kExpire, {}, kOther);
   renew.expire_at_ms = world_.now.cluster_ms + 60'000;
   run(3, renew);
   world_.now.cluster_ms += 10'000;  // A key that had only just expired would be read at the leader.
@@ -497,7 +497,7 @@ class SplitStrings : public LeaderCluster {
   }
 
   void append(NodeId node, std::string_view tail) {
-    run(node, modify(Modification::kAppend, tail));
+    run(node, modify(StringCall::kAppend, tail));
     pass_ms(10);
   }
   void check_existence(NodeId node, int times) {
@@ -587,7 +587,7 @@ TEST_F(SplitStrings, ADeletionInTheMinorityLeavesNoPart) {
 
 TEST_F(SplitStrings, ATtlFromTheMinorityAppliesToLaterEdits) {
   append(1, "a");
-  Operation expire = modify(Modification::kExpire);
+  Operation expire = modify(StringCall::kExpire);
   expire.expire_at_ms = world_.now.cluster_ms + 5000;
   run_in_minority(expire);
   append(1, "b");

@@ -79,7 +79,7 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
 class LogWithoutRoom : public LeaderRules {
  protected:
   LogWithoutRoom() {
-    run(1, modify(Modification::kAppend, value_));
+    run(1, modify(StringCall::kAppend, value_));
     EXPECT_TRUE(stored(3).never_written());
     EXPECT_TRUE(holds_value(3));
     shard(3).set_deleting_only(true);
@@ -308,7 +308,7 @@ TEST_F(KeyCheckRules, IdleLeaderNoticesTheEndOfABootstrap) {
   pass_ms(1000);
   run(1, set(std::string(8192, 'x')));  // A value of this size is checked before it is modified.
   take_down(3);
-  run(1, modify(Modification::kAppend, "y"));
+  run(1, modify(StringCall::kAppend, "y"));
 }
 
 }  // namespace

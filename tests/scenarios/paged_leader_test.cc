@@ -258,7 +258,7 @@ class LargeWrites : public LeaderCluster {
   }
 
   /// Submits APPEND, which must not be applied twice.
-  ClientToken append(NodeId node) { return submit(node, modify(Modification::kAppend, value_)); }
+  ClientToken append(NodeId node) { return submit(node, modify(StringCall::kAppend, value_)); }
 
   const std::string value_ = std::string(500, 'a') + std::string(500, 'b');
 };
@@ -266,7 +266,7 @@ class LargeWrites : public LeaderCluster {
 TEST_F(LargeWrites, DelayOnlyTheirOwnKey) {
   const ClientToken large = append(2);
   hop();
-  const ClientToken same_key = submit(3, modify(Modification::kAppend, "c"));
+  const ClientToken same_key = submit(3, modify(StringCall::kAppend, "c"));
   EXPECT_EQ(run(3, increment(kOther)).integer, 1);
   EXPECT_FALSE(is_answered(large));
   EXPECT_EQ(read(3), "nil");

@@ -85,8 +85,7 @@ class PipelinedCluster {
       const ClientToken token = ++world_.tokens;
       if (client.counts) {
         operation.kind = OpKind::kModify;
-        operation.modification = Modification::kIncrement;
-        operation.operand = 1;
+        calls::set_change(&operation, StringCall::kIncrement);
       } else if (!one_in(3)) {
         operation.kind = OpKind::kSet;
         operation.value = Value::copied(std::to_string(token));

@@ -74,17 +74,13 @@ class ShardCluster : public testing::Test {
     operation.value = Value::copied(value);
     return operation;
   }
-  Operation modify(Modification what, std::string_view value = {}, size_t key = 0) const {
+  Operation modify(calls::Change what, std::string_view value = {}, size_t key = 0) const {
     Operation operation = set(value, key);
     operation.kind = OpKind::kModify;
-    operation.modification = what;
+    calls::set_change(&operation, what);
     return operation;
   }
-  Operation increment(size_t key = 0) const {
-    Operation operation = modify(Modification::kIncrement, {}, key);
-    operation.operand = 1;
-    return operation;
-  }
+  Operation increment(size_t key = 0) const { return modify(StringCall::kIncrement, {}, key); }
   Operation typed(const calls::TypedCall& call, size_t key = 0) const {
     return calls::operation_for(keys_[key], call);
   }

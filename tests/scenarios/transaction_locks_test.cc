@@ -98,7 +98,7 @@ TEST_F(TransactionLocks, KeyThatExpiredBeforeItWasLockedStaysExpired) {
 
 TEST_F(TransactionLocks, LockedKeyIsNotSeenExpiredAndThenRevived) {
   set_with_ttl(kRemote, 200);
-  const ClientToken transaction = submit_suspended({modify(Modification::kPersist, {}, kRemote)});
+  const ClientToken transaction = submit_suspended({modify(StringCall::kPersist, {}, kRemote)});
   pass_ms(250);
   const ClientToken reader = submit(5, get(kRemote));
   pass_ms(50);

@@ -3,12 +3,10 @@
 #include <algorithm>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/base/assert.h"
-#include "replication/types/string/bitfield.h"
 
 namespace kindred::atomic {
 
@@ -16,13 +14,8 @@ namespace {
 
 /// The length to which SETRANGE, SETBIT or BITFIELD pads a string.
 uint64_t padded_length(const Operation& operation) {
-  if (operation.modification == Modification::kSetRange) {
-    return static_cast<uint64_t>(std::max<int64_t>(operation.operand, 0));
-  }
-  std::vector<types::BitfieldOp> edits;
-  const bool edits_bits = operation.modification == Modification::kBitfield &&
-                          types::decode_bitfield(operation.value.bytes(), &edits);
-  return edits_bits ? types::bytes_written(edits) : 0;
+  const types::Command::Offsets offsets = types::edited_offsets(operation);
+  return offsets.empty() ? 0 : std::ranges::max(offsets);
 }
 
 /// Estimates the work of an operation as a number of copied bytes.

@@ -167,11 +167,10 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   write.has_version = operation.kind != OpKind::kRemove;
   write.version.dot = write.dot;
   const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
-  const bool uses_default_ttl =
-      operation.expire_at_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0 &&
-      !(operation.kind == OpKind::kPut && operation.has_flag(op_flag::kKeepExpiry));
   write.version.expire_at_ms =
-      uses_default_ttl ? now.cluster_ms + keyspace->ttl_ms : operation.expire_at_ms;
+      operation.kind == OpKind::kPut && operation.has_flag(op_flag::kKeepExpiry)
+          ? operation.expire_at_ms
+          : types::expiry_or_default(operation.expire_at_ms, keyspace, now.cluster_ms);
   write.version.type = kTypeString;
   write.version.value = operation.value;
   const NewVersion* version = write.has_version ? &write.version : nullptr;
@@ -181,17 +180,15 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
     apply_register(state, write.dot, version);
     write.first_cover = state.context;
   } else {
-    const size_t siblings_before = strings_in(state);
-    types::put_whole_version(state, context, write.dot, version);
-    // Merges can push a key over the sibling limit, so refuse only writes that increase the count.
-    const size_t siblings = strings_in(state);
-    if (siblings > std::max<size_t>(core_.config.siblings_max, siblings_before)) {
-      fail(op, OutcomeCode::kTooManySiblings, core_.config.siblings_max, siblings, now);
+    write.outcome =
+        types::put_or_remove(state, context, write.dot, version, core_.config.siblings_max);
+    if (write.outcome.code != OutcomeCode::kOk) {
+      fail(op, write.outcome.code, write.outcome.needed, write.outcome.seen, now);
       return false;
     }
-    write.outcome = Outcome{};
-    write.outcome.context =
-        write.covers_read ? ClientContext{} : context_of_put(context, state, write.dot);
+    if (write.covers_read) {
+      write.outcome.context = {};
+    }
   }
   return true;
 }

@@ -193,7 +193,7 @@ bool replace_seen_versions(Key& key, Element element, bool puts, ElementEditor& 
     if (is_alive && versions++ == 0) {
       element.position = editor.inherited_position(version);
     }
-    if (is_alive && key.client_context().covered.covers(version.dot)) {
+    if (is_alive && key.operation().context.covered.covers(version.dot)) {
       editor.erase_version(version);
       replaces = true;
     }

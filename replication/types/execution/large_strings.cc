@@ -5,6 +5,7 @@
 #include "replication/types/key.h"
 #include "replication/types/mutation.h"
 #include "replication/types/string/chunks.h"
+#include "replication/types/string/string_write.h"
 
 namespace kindred::types {
 
@@ -26,27 +27,16 @@ const Sibling* only_string(const State& state, uint64_t now_ms) {
   return is_only ? newest : nullptr;
 }
 
-/// Returns how many leading bytes of a string determine the result of a write.
-uint64_t bytes_needed_by(const Operation& operation, const StagingContext& context) {
-  constexpr uint64_t kLongerThanAnyNumber = 8192;
-  if (operation.modification == Modification::kIncrement ||
-      operation.modification == Modification::kIncrementByFloat) {
-    return kLongerThanAnyNumber;
-  }
-  if (context.edit != nullptr) {
-    return context.edit->type == kTypeHyperLogLog ? kChunkedBytesMax : 0;
-  }
-  const bool rewrites =
-      is_ttl_change(operation) && !allows_chunks(context.keyspace, /*merges=*/false);
-  const bool reads = operation.kind == OpKind::kModify && needs_old_value(operation);
-  return rewrites || reads ? kChunkedBytesMax : 0;
-}
-
 /// One write to a key that is or may become a chunked string.
 class LargeStringWrite {
  public:
-  LargeStringWrite(const Operation& operation, const StagingContext& context, StagedKey* key)
-      : operation_(operation), context_(context), now_ms_(context.time.now_ms), key_(*key) {}
+  LargeStringWrite(const Operation& operation, const StagingContext& context, const ValueEdit* edit,
+                   StagedKey* key)
+      : operation_(operation),
+        context_(context),
+        edit_(edit),
+        now_ms_(context.time.now_ms),
+        key_(*key) {}
 
   std::optional<Outcome> run() {
     if (operation_.modification == Modification::kSplitString) {
@@ -59,13 +49,25 @@ class LargeStringWrite {
     if (shows_chunks(key_.head(), now_ms_)) {
       return run_on_ordinary(join_chunks(key_.head()));
     }
-    if (StringEdit::is_edit(operation_) && may_split()) {
+    if (is_in_place() && may_split()) {
       return split_and_edit();
     }
-    return is_ttl_change(operation_) ? split_and_change_ttl() : std::nullopt;
+    return changes_ttl() ? split_and_change_ttl() : std::nullopt;
   }
 
  private:
+  bool is_in_place() const { return edit_ != nullptr && edit_->in_place != nullptr; }
+  bool changes_ttl() const { return edit_ != nullptr && edit_->changes_ttl; }
+
+  /// Returns how many leading bytes of the string determine the result of the write.
+  uint64_t bytes_needed() const {
+    const bool needs_all =
+        context_.edit != nullptr
+            ? context_.edit->type == kTypeHyperLogLog
+            : changes_ttl() && !allows_chunks(context_.keyspace, /*merges=*/false);
+    return needs_all ? kChunkedBytesMax : edit_ != nullptr ? edit_->bytes_needed() : 0;
+  }
+
   Dot dot_before_write() const {
     return {std::max(context_.stamp_above, key_.head().highest_stamp()), context_.actor};
   }
@@ -80,11 +82,11 @@ class LargeStringWrite {
     return {key_.head(), Sibling{Dot(), expire_at_ms, value}, dot_before_write(), context_.paging};
   }
 
-  Outcome commit(const ChunkedString& string, Outcome outcome) {
-    if (outcome.applied) {
-      outcome.dot = string.last_dot();
-      key_ = StagedKey(string.chunks());
-    }
+  Outcome commit(const ChunkedString& string) {
+    Outcome outcome;
+    outcome.applied = true;
+    outcome.dot = string.last_dot();
+    key_ = StagedKey(string.chunks());
     return outcome;
   }
 
@@ -96,9 +98,7 @@ class LargeStringWrite {
       return {};
     }
     const Dot after{key_.head().highest_stamp(), context_.actor};
-    Outcome outcome;
-    outcome.applied = true;
-    return commit(ChunkedString(key_.head(), *old, after, context_.paging), std::move(outcome));
+    return commit(ChunkedString(key_.head(), *old, after, context_.paging));
   }
 
   std::optional<Outcome> split_and_edit() {
@@ -106,16 +106,17 @@ class LargeStringWrite {
     if (old == nullptr && key_.head().has_live_sibling(now_ms_)) {
       return std::nullopt;
     }
-    const StringEdit edit(operation_, old == nullptr ? 0 : old->value.size(),
-                          context_.limits.value_bytes_max);
-    if (!edit.writes() || edit.size_after() < kEditedChunksMin * context_.paging.chunk_bytes) {
+    StringEdit& edit = *edit_->in_place;
+    if (!edit.writes() || !edit.prepare(old == nullptr ? 0 : old->value.size(), context_.limits) ||
+        edit.size < kEditedChunksMin * context_.paging.chunk_bytes) {
       return std::nullopt;
     }
     ChunkedString string = old != nullptr ? split(old->value, old->expire_at_ms)
                                           : split(Value(), context_.expiry_or_default(0));
-    Outcome outcome = edit.apply(&string);
-    outcome.effects |= old == nullptr ? effect::kCreated : 0;
-    return commit(string, std::move(outcome));
+    edit.apply(&string);
+    Outcome outcome = commit(string);
+    outcome.effects = old == nullptr ? effect::kCreated : 0;
+    return outcome;
   }
 
   std::optional<Outcome> split_and_change_ttl() {
@@ -124,11 +125,22 @@ class LargeStringWrite {
                            old->value.size() < kFirstTtlChunksMin * context_.paging.chunk_bytes)) {
       return std::nullopt;
     }
-    Mutation change = mutate(operation_, old, now_ms_, context_.limits);
+    const Mutation change = edit_->apply(old, context_.limits);
     if (change.effect != Mutation::Effect::kKeepSiblings) {
       return std::nullopt;
     }
-    return commit(split(old->value, change.expire_at_ms), std::move(change.outcome));
+    return commit(split(old->value, change.expire_at_ms));
+  }
+
+  Outcome edit_in_place(StringEdit& edit, ChunkedString* string) {
+    if (!edit.prepare(string->size(), context_.limits)) {
+      return failure(OutcomeCode::kTooLong);
+    }
+    if (!edit.writes()) {
+      return {};
+    }
+    edit.apply(string);
+    return commit(*string);
   }
 
   Outcome run_on_chunks() {
@@ -144,19 +156,17 @@ class LargeStringWrite {
     }
     string->write_after(dot_before_write());
     // Where writes merge, a TTL change must not rewrite the value, which could undo a DEL.
-    const bool keeps_chunks =
-        !outline.expired(now_ms_) &&
-        allows_chunks(context_.keyspace, context_.merges && !is_ttl_change(operation_));
-    if (keeps_chunks && StringEdit::is_edit(operation_)) {
-      const StringEdit edit(operation_, string->size(), context_.limits.value_bytes_max);
-      return commit(*string, edit.apply(&*string));
+    const bool keeps_chunks = !outline.expired(now_ms_) &&
+                              allows_chunks(context_.keyspace, context_.merges && !changes_ttl());
+    if (keeps_chunks && is_in_place()) {
+      return edit_in_place(*edit_->in_place, &*string);
     }
-    ordinary.siblings.push_back(string->version(bytes_needed_by(operation_, context_)));
-    if (keeps_chunks && is_ttl_change(operation_)) {
-      Mutation change = mutate(operation_, &ordinary.siblings.front(), now_ms_, context_.limits);
+    ordinary.siblings.push_back(string->version(bytes_needed()));
+    if (keeps_chunks && changes_ttl()) {
+      const Mutation change = edit_->apply(&ordinary.siblings.front(), context_.limits);
       if (change.effect == Mutation::Effect::kKeepSiblings) {
         string->set_expiry(change.expire_at_ms);
-        return commit(*string, std::move(change.outcome));
+        return commit(*string);
       }
     }
     return run_on_ordinary(std::move(ordinary));
@@ -168,8 +178,8 @@ class LargeStringWrite {
     StagedKey ordinary(std::move(state));
     StagingContext rewriting = context_;
     // A TTL change has to rewrite that version.
-    rewriting.merges = context_.merges && !is_ttl_change(operation_);
-    Outcome outcome = ordinary.run(operation_, rewriting);
+    rewriting.merges = context_.merges && !changes_ttl();
+    Outcome outcome = ordinary.apply(operation_, rewriting, edit_);
     if (!outcome.dot.is_zero()) {
       key_ = std::move(ordinary);
     }
@@ -178,6 +188,7 @@ class LargeStringWrite {
 
   const Operation& operation_;
   const StagingContext& context_;
+  const ValueEdit* const edit_;
   const uint64_t now_ms_;
   StagedKey& key_;
 };
@@ -197,8 +208,8 @@ const Sibling* splittable_string(const State& state, const PagingLimits& limits,
 }
 
 std::optional<Outcome> write_large_string(const Operation& operation, const StagingContext& context,
-                                          StagedKey* key) {
-  return LargeStringWrite(operation, context, key).run();
+                                          const ValueEdit* edit, StagedKey* key) {
+  return LargeStringWrite(operation, context, edit, key).run();
 }
 
 }  // namespace kindred::types

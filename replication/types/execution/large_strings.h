@@ -15,10 +15,10 @@ namespace kindred::types {
                                                uint64_t now_ms);
 
 /// Executes a kSet or kModify operation if the key is a chunked string or the operation makes it
-/// one. Otherwise it does nothing and returns nullopt.
+/// one. Otherwise it does nothing and returns nullopt. See StagedKey::apply() for `edit`.
 [[nodiscard]] std::optional<Outcome> write_large_string(const Operation& operation,
                                                         const StagingContext& context,
-                                                        StagedKey* key);
+                                                        const ValueEdit* edit, StagedKey* key);
 
 /// An overwrite discards concurrent edits of a chunked string, even later ones. Keys therefore have
 /// no chunks if their writes merge (see StagingContext), or if their keyspace promises to keep or

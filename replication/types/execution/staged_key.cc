@@ -286,10 +286,12 @@ void write_back(const Siblings& read, const State& after, Collection* all) {
 /// draft, so a pages::PageFault or a refusal leaves the key as it was.
 class StagedKey::Write {
  public:
-  Write(StagedKey* key, const Operation& operation, const StagingContext& context)
+  Write(StagedKey* key, const Operation& operation, const StagingContext& context,
+        const ValueEdit* edit)
       : key_(*key),
         operation_(operation),
         context_(context),
+        value_edit_(edit),
         now_ms_(context.time.now_ms),
         coverage_(coverage_for(operation, context)),
         stamp_above_(std::max(context.stamp_above, key->head().highest_stamp())),
@@ -308,17 +310,21 @@ class StagedKey::Write {
     next_expiry_ms_ = expiry.next_expiry_ms(now_ms_);
     overruled_expiry_ms_ = expiry.overruled_expiry_ms();
     has_counters_ = key_.is_large() ? key_.large_->has_counters() : expiry.has_counters();
+    if (value_edit_ != nullptr) {
+      return change_value(*value_edit_);
+    }
     return operation_.kind == OpKind::kSet ? set()
            : context_.edit != nullptr      ? edit_elements(*context_.edit)
            : operation_.modification == Modification::kRemoveExpiredFields ? remove_fields()
-           : operation_.modification == Modification::kTidyCounters        ? tidy_counters()
-                                                                           : change_value();
+           : operation_.modification == Modification::kTidyCounters
+               ? tidy_counters()
+               : failure(OutcomeCode::kStorageFailed);
   }
 
  private:
   void open_collection(const Collection& all) {
     state_ = &draft_;
-    const bool sets_ttl = operation_.modification == Modification::kExpire;
+    const bool sets_ttl = value_edit_ != nullptr && value_edit_->changes_ttl;
     if (!all.has_passed_expiry(now_ms_)) {
       paged_ = &all;
       draft_ = all.part_with({});
@@ -435,31 +441,30 @@ class StagedKey::Write {
   Outcome set() {
     const bool exists =
         paged_ != nullptr ? paged_->shown(now_ms_).has_value() : state_->has_live_sibling(now_ms_);
-    Mutation mutation;
-    mutation.effect = Mutation::Effect::kRegister;
-    mutation.value = operation_.value;
-    mutation.expire_at_ms = context_.expiry_or_default(operation_.expire_at_ms);
-    mutation.outcome.applied = true;
-    mutation.outcome.effects = exists ? 0 : effect::kCreated;
-    mutation.outcome.dot = store_string(mutation);
-    return std::move(mutation.outcome);
+    Outcome outcome;
+    outcome.applied = true;
+    outcome.effects = exists ? 0 : effect::kCreated;
+    outcome.dot = store_string({Mutation::Effect::kRegister, operation_.value,
+                                context_.expiry_or_default(operation_.expire_at_ms)});
+    return outcome;
   }
 
   /// Executes a string command, DEL or TTL change.
-  Outcome change_value() {
+  Outcome change_value(const ValueEdit& edit) {
     using Effect = Mutation::Effect;
     const bool is_lock = acquires_lock(operation_) && !merges_counters(context_.keyspace);
     // SET NX must see the key until it has expired by every node's clock.
     const Resolution seen(*state_, context_.keyspace, operation_.key,
                           is_lock ? context_.time.earliest_now_ms : now_ms_, *context_.resolve);
-    if (seen.is_open() && needs_old_value(operation_)) {
+    if (seen.is_open() && edit.bytes_needed() != 0) {
       return sibling_error(OutcomeCode::kConflict, 1, seen.living());
     }
     const std::optional<Sibling> large = paged_ != nullptr ? paged_->shown(now_ms_) : std::nullopt;
     const Sibling* old = large ? &*large : seen.shown();
     const bool exists = old != nullptr;
-    Mutation mutation = mutate(operation_, old, now_ms_, context_.limits);
-    Outcome& outcome = mutation.outcome;
+    Mutation mutation = edit.apply(old, context_.limits);
+    Outcome outcome = failure(mutation.code);
+    outcome.applied = mutation.applied;
     if (is_lock && !exists && operation_.expire_at_ms != 0 && operation_.expire_at_ms <= now_ms_) {
       // This SET NX has an expiry time that has already passed. Report failure, so that the client
       // does not believe that it holds a lock.
@@ -479,11 +484,9 @@ class StagedKey::Write {
       mutation.effect = Effect::kDelete;
       changes_elements = paged_ != nullptr || has_elements(*state_);
     } else {
-      return std::move(outcome);
+      return outcome;
     }
-    const bool is_increment = operation_.modification == Modification::kIncrement ||
-                              operation_.modification == Modification::kIncrementByFloat;
-    if (is_increment && context_.merges_counters) {
+    if (edit.is_increment && context_.merges_counters) {
       outcome.dot = store_increment(mutation, exists);
     } else if (is_counter && mutation.effect == Effect::kKeepSiblings) {
       outcome.dot = renew_counter({stamp_above_ + 1, mutation.expire_at_ms});
@@ -491,7 +494,7 @@ class StagedKey::Write {
       outcome.dot =
           changes_elements && !is_counter ? change_collection(mutation) : store_string(mutation);
     }
-    return std::move(outcome);
+    return outcome;
   }
 
   /// Stores an increment of a string as a counter record. `mutation` has the resulting value.
@@ -806,6 +809,7 @@ class StagedKey::Write {
   StagedKey& key_;
   const Operation& operation_;
   const StagingContext& context_;
+  const ValueEdit* const value_edit_;
   const uint64_t now_ms_;
   const ReadCoverage coverage_;
   Stamp stamp_above_;  // The write's timestamps must be higher.
@@ -928,20 +932,46 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
   if (operation.modification == Modification::kEvict) {
     return evict(operation, context);
   }
-  if (operation.modification == Modification::kCommand && context.edit == nullptr) {
-    return run_command(operation, context);
+  if (operation.modification == Modification::kSet ||
+      operation.modification == Modification::kDelete) {
+    return run_set_or_delete(operation, context);
   }
-  if (std::optional<Outcome> outcome = write_large_string(operation, context, this)) {
-    return std::move(*outcome);
-  }
-  return Write(this, operation, context).run();
+  const bool is_command = operation.modification == Modification::kCommand ||
+                          operation.modification == Modification::kValueCommand;
+  return is_command && context.edit == nullptr ? run_command(operation, context)
+                                               : apply(operation, context, nullptr);
 }
 
-/// The command's handler calls Key::write(), which comes back to write() with an edit.
+Outcome StagedKey::apply(const Operation& operation, const StagingContext& context,
+                         const ValueEdit* edit) {
+  if (std::optional<Outcome> outcome = write_large_string(operation, context, edit, this)) {
+    return std::move(*outcome);
+  }
+  return Write(this, operation, context, edit).run();
+}
+
+Outcome StagedKey::run_set_or_delete(const Operation& operation, const StagingContext& context) {
+  const auto compute = [&](const Sibling* old, const MutationLimits&) {
+    return set_or_delete(operation, old, context.time.now_ms);
+  };
+  std::optional<Value> old;
+  const ValueEdit edit{.compute = compute,
+                       .old_value = operation.has_flag(op_flag::kReturnOld) ? &old : nullptr};
+  Outcome outcome = apply(operation, context, &edit);
+  outcome.integer = operation.modification == Modification::kDelete && outcome.applied ? 1 : 0;
+  outcome.has_value = old.has_value();
+  outcome.value = std::move(old).value_or(Value());
+  return outcome;
+}
+
+/// The command's handler calls Key::write(), which comes back to apply() with an edit.
 Outcome StagedKey::run_command(const Operation& operation, const StagingContext& context) {
-  // A packed key is changed in place and cannot be interrupted, so the work is counted first.
-  pages::charge_work(kWorkPerWrittenElement * (argument_count(operation) + head().siblings.size()),
-                     operation.value.size());
+  if (operation.modification == Modification::kCommand) {
+    // A packed key is changed in place and cannot be interrupted, so the work is counted first.
+    pages::charge_work(
+        kWorkPerWrittenElement * (argument_count(operation) + head().siblings.size()),
+        operation.value.size());
+  }
   Outcome outcome;
   Key(this, operation, context).run(context.interpreter, operation.value.bytes(), &outcome);
   if (operation.is_versioned()) {
@@ -974,25 +1004,24 @@ Outcome StagedKey::put_version(const Operation& operation, const StagingContext&
     return failure(OutcomeCode::kWrongType);
   }
   State state = full_state();
-  const size_t allowed = std::max(context.limits.siblings_max, strings_in(state));
-  Outcome outcome;
-  if (adds && !state.has_live_sibling(now_ms)) {
-    outcome.effects = effect::kCreated;
-  }
+  const bool creates = adds && !state.has_live_sibling(now_ms);
   const Stamp above =
       std::max({context.stamp_above, state.highest_stamp(), operation.context.highest_stamp()});
-  outcome.dot = after_counter_reset(state, {above + 1, context.actor}, &operation.context, now_ms);
-  const NewVersion version{outcome.dot,
+  const Dot dot =
+      after_counter_reset(state, {above + 1, context.actor}, &operation.context, now_ms);
+  const NewVersion version{dot,
                            operation.has_flag(op_flag::kKeepExpiry)
                                ? kept_expiry_ms(state, context.keyspace, now_ms)
                                : context.expiry_or_default(operation.expire_at_ms),
                            operation.value};
-  put_whole_version(state, operation.context, outcome.dot, adds ? &version : nullptr);
-  if (const size_t count = strings_in(state); count > allowed) {
-    return sibling_error(OutcomeCode::kTooManySiblings, context.limits.siblings_max, count);
+  Outcome outcome = put_or_remove(state, operation.context, dot, adds ? &version : nullptr,
+                                  context.limits.siblings_max);
+  if (outcome.code != OutcomeCode::kOk) {
+    return outcome;
   }
   outcome.applied = true;
-  outcome.context = context_of_put(operation.context, state, outcome.dot);
+  outcome.dot = dot;
+  outcome.effects = creates ? effect::kCreated : 0;
   assign(std::move(state), context);
   return outcome;
 }

@@ -57,10 +57,8 @@ struct StagingContext {
 
   /// Returns the current time, for any purpose other than checking a TTL.
   uint64_t clock_ms() const { return time.now_ms + rewound_ms; }
-  /// Returns `expire_at_ms` or, if that is 0, the expiry time that the keyspace gives to new keys.
   uint64_t expiry_or_default(uint64_t expire_at_ms) const {
-    const bool has_default = keyspace != nullptr && keyspace->ttl_ms != 0;
-    return expire_at_ms == 0 && has_default ? clock_ms() + keyspace->ttl_ms : expire_at_ms;
+    return types::expiry_or_default(expire_at_ms, keyspace, clock_ms());
   }
 };
 
@@ -91,6 +89,8 @@ class StagedKey {
   /// On a large collection, or with very many arguments, it may throw pages::PageFault, and then
   /// changes nothing. So may effect_since() and full_state().
   Outcome run(const Operation& operation, const StagingContext& context);
+  /// Stores the change of a write that run() has begun. `edit` is null unless it is a ValueEdit.
+  Outcome apply(const Operation& operation, const StagingContext& context, const ValueEdit* edit);
   /// The version fingerprint for WATCH; see version_fingerprint().
   [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
 
@@ -122,6 +122,7 @@ class StagedKey {
 
   Outcome write(const Operation& operation, const StagingContext& context);
   Outcome run_command(const Operation& operation, const StagingContext& context);
+  Outcome run_set_or_delete(const Operation& operation, const StagingContext& context);
   Outcome evict(const Operation& operation, const StagingContext& context);
   Outcome put_version(const Operation& operation, const StagingContext& context);
   void assign(State state, const StagingContext& context);

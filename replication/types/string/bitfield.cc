@@ -4,8 +4,6 @@
 #include <functional>
 #include <utility>
 
-#include "replication/base/fields.h"
-
 namespace kindred::types {
 
 namespace {
@@ -55,18 +53,6 @@ BitfieldResult fitted(Wide number, const BitfieldOp& op) {
     return static_cast<int64_t>(number > max ? max : min);
   }
   return static_cast<int64_t>(as_integer(static_cast<uint64_t>(number), op));
-}
-
-std::string encode_list(const auto& values) {
-  std::string bytes;
-  codec::Writer{ByteWriter(&bytes)}.list(values, codec::kNoLimit);
-  return bytes;
-}
-
-bool decode_list(std::string_view bytes, auto* values) {
-  codec::Reader io{ByteReader(bytes)};
-  io(*values);
-  return io.stream.complete();
 }
 
 /// Combines each byte of `target` with that of `source`, which is padded with zeros.
@@ -143,22 +129,6 @@ std::string BitCombination::finish() {
     fold_bytes(&result_, others_, std::bit_and());
   }
   return std::move(result_);
-}
-
-std::string encode_bitfield(std::span<const BitfieldOp> ops) {
-  return encode_list(ops);
-}
-
-bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops) {
-  return decode_list(bytes, ops);
-}
-
-std::string encode_results(std::span<const BitfieldResult> results) {
-  return encode_list(results);
-}
-
-bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results) {
-  return decode_list(bytes, results);
 }
 
 }  // namespace kindred::types

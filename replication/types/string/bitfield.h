@@ -5,12 +5,8 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace kindred::types {
-
-/// The highest valid bit offset, which is the last bit of a 4 GiB string.
-inline constexpr uint64_t kBitfieldOffsetMax = (uint64_t{1} << 35) - 1;
 
 /// One BITFIELD operation on an integer within a string. SETBIT is represented as an operation on a
 /// one-bit integer. Bit 0 is the most significant bit of the first byte. Source:
@@ -21,9 +17,9 @@ struct BitfieldOp {
   Kind kind = Kind::kGet;
   Overflow overflow = Overflow::kWrap;
   bool is_signed = false;
-  uint8_t bits = 1;          // The width: 1 to 64 if signed, and 1 to 63 if unsigned.
-  uint64_t offset_bits = 0;  // At most kBitfieldOffsetMax.
-  int64_t value = 0;         // The value to set, or the increment.
+  uint8_t bits = 1;  // The width: 1 to 64 if signed, and 1 to 63 if unsigned.
+  uint64_t offset_bits = 0;
+  int64_t value = 0;  // The value to set, or the increment.
 
   bool writes() const { return kind != Kind::kGet; }
   /// These give the bytes that hold the integer, and the same operation on only those bytes.
@@ -32,14 +28,6 @@ struct BitfieldOp {
   BitfieldOp within_its_bytes() const {
     return {kind, overflow, is_signed, bits, offset_bits % 8, value};
   }
-  static void fields(auto& io, auto& self) {
-    io.choice(self.kind, Kind::kIncrement);
-    io.choice(self.overflow, Overflow::kFail);
-    io(self.is_signed, self.bits, self.offset_bits, self.value);
-    io.check(self.bits >= 1 && self.bits <= (self.is_signed ? 64 : 63) &&
-             self.offset_bits <= kBitfieldOffsetMax);
-  }
-  friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;
 };
 
 /// The result of one operation, or nullopt if it overflowed under OVERFLOW FAIL.
@@ -75,12 +63,5 @@ class BitCombination {
   /// The union of the sources after the first or, for kOne, the bits that several sources have.
   std::string others_;
 };
-
-/// These convert operations and results to and from the `value` field of an Operation or Outcome.
-/// Decoding returns false for malformed input.
-[[nodiscard]] std::string encode_bitfield(std::span<const BitfieldOp> ops);
-[[nodiscard]] bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops);
-[[nodiscard]] std::string encode_results(std::span<const BitfieldResult> results);
-[[nodiscard]] bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results);
 
 }  // namespace kindred::types

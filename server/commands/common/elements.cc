@@ -196,7 +196,7 @@ Async<> store_collection(Call& call, size_t key_index, uint8_t type, size_t byte
   });
   if (*count == 0) {
     write->value = Value();
-    types::pack_change(types::string_change::Delete{}, write.get());
+    write->modification = Modification::kDelete;
   }
   write->key = call.key(key_index);
   write->tag = current_request();

@@ -27,9 +27,15 @@ resp::ReplyWriter& thread_writer() {
   return writer;
 }
 
-/// Sets what an operation says about a command besides its bytes. `mergeable` is the command
-/// if it is a mergeable write, and otherwise null.
-Operation describe(const KeyRef& key, bool is_write, const CommandSpec* mergeable,
+/// Returns how a command's write travels. `spec` is null for a step.
+Modification modification_of(const CommandSpec* spec) {
+  const bool is_of_value = spec != nullptr && (spec->group == "string" || spec->group == "bitmap" ||
+                                               spec->group == "generic");
+  return is_of_value ? Modification::kValueCommand : Modification::kCommand;
+}
+
+/// Sets what an operation says about a command besides its bytes.
+Operation describe(const KeyRef& key, const CommandSpec* spec, bool is_write, bool is_mergeable,
                    std::span<const std::string_view> args) {
   Operation operation;
   operation.key = key;
@@ -38,20 +44,20 @@ Operation describe(const KeyRef& key, bool is_write, const CommandSpec* mergeabl
     return operation;
   }
   operation.kind = OpKind::kModify;
-  operation.modification = Modification::kCommand;
-  if (mergeable != nullptr) {
-    const bool adds =
-        session::adds_data(*mergeable, args) &&
-        (session::is_mergeable_write(*mergeable, args) || session::is_increment(*mergeable));
+  operation.modification = modification_of(spec);
+  if (is_mergeable) {
+    const bool adds = session::adds_data(*spec, args) &&
+                      (session::is_mergeable_write(*spec, args) || session::is_increment(*spec));
     operation.flags = op_flag::kMergeable | (adds ? op_flag::kAddsFirst : 0);
   }
   return operation;
 }
 
-types::Command current_command(Call& call) {
+types::Command current_command(Call& call, const types::Command::Offsets& edited_offsets = {}) {
   types::Command command = new_command(call);
   command.name = call.spec().name;
   command.args.assign(call.args().begin(), call.args().end());
+  command.edited_offsets = edited_offsets;
   return command;
 }
 
@@ -59,10 +65,8 @@ Operation describe_current(Call& call) {
   const CommandSpec& spec = call.spec();
   const bool is_write = spec.has(CommandFlag::kWrite);
   return describe(
-      call.key(static_cast<size_t>(spec.keys.first)), is_write,
-      is_write && call.hub().gateway().is_mergeable(call.session().database(), spec, call.args())
-          ? &spec
-          : nullptr,
+      call.key(static_cast<size_t>(spec.keys.first)), &spec, is_write,
+      is_write && call.hub().gateway().is_mergeable(call.session().database(), spec, call.args()),
       call.args());
 }
 
@@ -75,8 +79,8 @@ resp::ReplyElement first_reply_element(const Outcome& outcome) {
 }
 
 /// Copies the arguments on a background thread.
-Async<> run_large_on_key(Call& call) {
-  types::Command command = current_command(call);
+Async<> run_large_on_key(Call& call, types::Command::Offsets edited_offsets) {
+  types::Command command = current_command(call, edited_offsets);
   const auto owned = std::make_shared<std::vector<Value>>();
   owned->reserve(command.args.size());
   for (std::string_view& argument : command.args) {
@@ -133,7 +137,6 @@ constexpr Step kSteps[] = {
     {"+find-members", find_members_step, 2, false},
     {"+scan-members", scan_members_step, 1, false},
     {"+pop", pop_step, 1, true},
-    {"+read-bitfield", read_bitfield_step, 1, false},
     {"+merge-hyperloglog", merge_hyperloglog_step, 1, true},
     {"+check-group", check_group_step, 2, false},
     {"+read-group", read_group_step, 4, true},
@@ -152,9 +155,9 @@ const Step* find_step(std::string_view name) {
 KeyCall::KeyCall(const types::Command& command, const CommandSpec* spec, types::Key& key,
                  Outcome* outcome)
     : Arguments({command.args.data(), command.args.size()}),
+      command_(command),
       spec_(spec),
       key_(key),
-      seed_(command.seed),
       outcome_(outcome),
       reply_(thread_writer()) {
   reply_.set_version(command.resp_version == 3 ? resp::RespVersion::kResp3
@@ -225,17 +228,21 @@ void interpret(const types::Command& command, types::Key& key, Outcome* outcome)
 }
 
 void run_on_key(Call& call) {
+  submit_on_key(call, {});
+}
+
+void submit_on_key(Call& call, const types::Command::Offsets& offsets) {
   const auto is_large = [](std::string_view argument) {
     return argument.size() >= kBackgroundBytesMin;
   };
   if (std::ranges::any_of(call.args(), is_large) && call.spec().has(CommandFlag::kWrite) &&
       call.may_wait() && call.slot().task == nullptr) {
     if (!call.stall_until_first()) {
-      run_async<run_large_on_key>(call);
+      start_async(call, [offsets](Call& lasting) { return run_large_on_key(lasting, offsets); });
     }
     return;
   }
-  types::encode_command(current_command(call), &call.slot().key);
+  types::encode_command(current_command(call, offsets), &call.slot().key);
   Operation operation = describe_current(call);
   operation.value = Value::borrowed(call.slot().key);
   call.submit(operation, render_reply);
@@ -245,15 +252,16 @@ types::Command new_command(Call& call) {
   return {.name = {},
           .resp_version = static_cast<uint8_t>(call.session().resp_version()),
           .seed = static_cast<uint32_t>(call.hub().random()),
-          .memory_bytes_max = call.memory_limit()};
+          .memory_bytes_max = call.memory_limit(),
+          .sent_ms = call.now_ms()};
 }
 
 Operation operation_for(const KeyRef& key, const types::Command& command) {
   const CommandSpec* spec = find_command_by_full_name(command.name);
   const std::span<const std::string_view> args(command.args.data(), command.args.size());
   Operation operation = describe(
-      key, spec != nullptr ? spec->has(CommandFlag::kWrite) : find_step(command.name)->writes,
-      spec != nullptr && session::is_mergeable_write(*spec, args) ? spec : nullptr, args);
+      key, spec, spec != nullptr ? spec->has(CommandFlag::kWrite) : find_step(command.name)->writes,
+      spec != nullptr && session::is_mergeable_write(*spec, args), args);
   std::string bytes;
   types::encode_command(command, &bytes);
   operation.value = Value::taken(std::move(bytes));
@@ -261,7 +269,8 @@ Operation operation_for(const KeyRef& key, const types::Command& command) {
 }
 
 Operation own_read_operation(Call& call, size_t key_index) {
-  Operation read = describe(call.key(key_index), /*is_write=*/false, nullptr, {});
+  Operation read =
+      describe(call.key(key_index), nullptr, /*is_write=*/false, /*is_mergeable=*/false, {});
   std::string bytes;
   types::encode_command(current_command(call), &bytes);
   read.value = Value::taken(std::move(bytes));

@@ -25,7 +25,9 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
   const CommandSpec& spec() override { return *spec_; }
   types::Key& key() { return key_; }
   uint64_t now_ms() const { return key_.now_ms(); }
-  uint32_t seed() const { return seed_; }
+  /// Returns the time at which the client's node sent the command.
+  uint64_t sent_ms() const { return command_.sent_ms; }
+  uint32_t seed() const { return command_.seed; }
 
   resp::ReplyWriter& reply() { return reply_; }
   void error(std::string_view text) override { reply_.error(text); }
@@ -36,8 +38,11 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
     reply_.buffer().clear();
     pieces_.clear();
   }
-  /// Returns bytes that are not a RESP reply. The outcome then has `has_value` set.
+  /// Returns bytes that are not a RESP reply, without copying them. The outcome then has
+  /// `has_value` set, and a client receives them as a bulk string.
   void set_result(Value result);
+  /// Returns an integer in the outcome instead of a RESP reply, which saves an allocation.
+  void set_result(int64_t result) { outcome_->integer = result; }
 
   /// Reports a keyspace event if `has_happened` is true.
   void notify(session::CommandEvent event, bool has_happened = true) {
@@ -52,9 +57,9 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
  private:
   bool take_bulk(std::string_view bytes) override;
 
+  const types::Command& command_;
   const CommandSpec* spec_;
   types::Key& key_;
-  uint32_t seed_;
   Outcome* outcome_;
   resp::ReplyWriter& reply_;
   /// The gaps and the large values, which are not in the buffer of `reply_`.
@@ -68,6 +73,9 @@ void interpret(const types::Command& command, types::Key& key, Outcome* outcome)
 
 /// Returns a command that has the client's protocol version and memory limit, but no name yet.
 [[nodiscard]] types::Command new_command(Call& call);
+
+/// Like run_on_key(), with the types::Command::edited_offsets of a write to a string.
+void submit_on_key(Call& call, const types::Command::Offsets& offsets);
 
 /// Builds the operation that carries a command or a step. The result owns its value.
 [[nodiscard]] Operation operation_for(const KeyRef& key, const types::Command& command);
@@ -111,7 +119,6 @@ template <typename... Args>
 void find_members_step(KeyCall& call);
 void scan_members_step(KeyCall& call);
 void pop_step(KeyCall& call);
-void read_bitfield_step(KeyCall& call);
 void merge_hyperloglog_step(KeyCall& call);
 void check_group_step(KeyCall& call);
 void read_group_step(KeyCall& call);

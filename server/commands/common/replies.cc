@@ -53,7 +53,14 @@ void format_reply(Call& call, size_t bytes, std::function<void(resp::ReplyWriter
 }
 
 void render_reply(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (outcome.has_value) {
+    call.reply().bulk(outcome.value.bytes());
+  } else if (outcome.value.size() == 0) {
+    call.reply().integer(outcome.integer);
+  } else {
     session::forward_reply(call, {std::move(outcome.value)});
   }
 }
@@ -61,12 +68,6 @@ void render_reply(Call& call, Outcome& outcome) {
 void render_ok(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().ok();
-  }
-}
-
-void render_integer(Call& call, Outcome& outcome) {
-  if (!call.failed(outcome)) {
-    call.reply().integer(outcome.integer);
   }
 }
 

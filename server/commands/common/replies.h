@@ -32,11 +32,9 @@ void format_reply(Call& call, size_t bytes, std::function<void(resp::ReplyWriter
 
 // Each of these renderers replies with the error if the operation failed.
 
-/// Forwards the reply of a KeyHandler.
+/// Forwards the reply of a KeyHandler, or its KeyCall::set_result().
 void render_reply(Call& call, Outcome& outcome);
 void render_ok(Call& call, Outcome& outcome);
-/// Replies with the outcome's integer, such as a count or a length.
-void render_integer(Call& call, Outcome& outcome);
 /// Replies 1 if the write was applied, and 0 if its condition was not met.
 void render_applied(Call& call, Outcome& outcome);
 

@@ -10,6 +10,7 @@
 #include "protocol/resp/number.h"
 #include "replication/types/collections/collection.h"
 #include "replication/types/string/bitfield.h"
+#include "replication/types/string/string_write.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
@@ -21,8 +22,9 @@ namespace kindred::commands {
 
 namespace {
 
-/// Reads a bit offset. If `takes_hash` is set, "#n" means n times `bits`.
-uint64_t read_bit_offset(Call& call, ArgumentReader& args, unsigned bits, bool takes_hash) {
+/// Reads a bit offset in a string of at most `bytes_max`. If `takes_hash` is set, "#n" means n
+/// times `bits`.
+uint64_t read_bit_offset(ArgumentReader& args, uint64_t bytes_max, unsigned bits, bool takes_hash) {
   const std::string_view text = args.next();
   const bool hash = takes_hash && text.starts_with('#');
   const int64_t number = resp::parse_int64(hash ? text.substr(1) : text).value_or(-1);
@@ -30,31 +32,12 @@ uint64_t read_bit_offset(Call& call, ArgumentReader& args, unsigned bits, bool t
   args.require(
       number >= 0 &&
           !__builtin_mul_overflow(static_cast<uint64_t>(number), hash ? bits : 1U, &offset) &&
-          offset / 8 < call.hub().settings().value_bytes_max(),
+          offset / 8 < bytes_max,
       "ERR bit offset is not an integer or out of range");
   return offset;
 }
 
 // --- SETBIT, GETBIT, BITFIELD ---
-
-/// Replies with an array for BITFIELD, and with the only result for SETBIT and GETBIT.
-template <bool kIsArray>
-void render_bit_results(Call& call, Outcome& outcome) {
-  if (call.failed(outcome)) {
-    return;
-  }
-  std::vector<types::BitfieldResult> results;
-  if (!types::decode_results(outcome.value.bytes(), &results) || (!kIsArray && results.empty())) {
-    return call.error("ERR could not decode the response from the coordinating node");
-  }
-  if (!kIsArray) {
-    return call.reply().integer(results.front().value_or(0));
-  }
-  call.reply().array(results.size());
-  for (const types::BitfieldResult& result : results) {
-    result ? call.reply().integer(*result) : call.reply().null();
-  }
-}
 
 /// Reads a BITFIELD type such as "i16" or "u8" into its signedness and width.
 void read_bitfield_type(ArgumentReader& args, types::BitfieldOp* op) {
@@ -69,7 +52,7 @@ void read_bitfield_type(ArgumentReader& args, types::BitfieldOp* op) {
 }
 
 /// Reads the subcommands of BITFIELD.
-std::vector<types::BitfieldOp> read_bitfield_ops(Call& call, ArgumentReader& args) {
+std::vector<types::BitfieldOp> read_bitfield_ops(ArgumentReader& args, uint64_t bytes_max) {
   using Overflow = types::BitfieldOp::Overflow;
   std::vector<types::BitfieldOp> ops;
   Overflow overflow = Overflow::kWrap;
@@ -89,7 +72,7 @@ std::vector<types::BitfieldOp> read_bitfield_ops(Call& call, ArgumentReader& arg
       args.require(args.take("get", 2));
     }
     read_bitfield_type(args, &op);
-    op.offset_bits = read_bit_offset(call, args, op.bits, true);
+    op.offset_bits = read_bit_offset(args, bytes_max, op.bits, true);
     op.value = op.writes() ? args.integer() : 0;
     ops.push_back(op);
   }
@@ -97,6 +80,72 @@ std::vector<types::BitfieldOp> read_bitfield_ops(Call& call, ArgumentReader& arg
                    std::ranges::none_of(ops, &types::BitfieldOp::writes),
                "ERR BITFIELD_RO only supports the GET subcommand");
   return ops;
+}
+
+bool is_bitfield(const CommandSpec& spec) {
+  return spec.id == CommandId::kBitfield || spec.id == CommandId::kBitfieldRo;
+}
+
+/// Reads the operations of any of these commands. On failure, writes an error reply and returns
+/// nullopt.
+std::optional<std::vector<types::BitfieldOp>> read_bit_ops(Arguments& call, uint64_t bytes_max) {
+  constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
+  ArgumentReader args(call, 2);
+  if (is_bitfield(call.spec())) {
+    return args.checked(read_bitfield_ops(args, bytes_max));
+  }
+  types::BitfieldOp op{.offset_bits = read_bit_offset(args, bytes_max, 1, false)};
+  if (args.has_more()) {
+    op.kind = types::BitfieldOp::Kind::kSet;
+    op.value = args.integer(kBadBit);
+    args.require(op.value == 0 || op.value == 1, kBadBit);
+  }
+  return args.checked(std::vector{op});
+}
+
+/// Checks the limits of the client's node, and sends the command as a read unless it writes.
+void run_bit_ops(Call& call) {
+  const auto ops = read_bit_ops(call, call.hub().settings().value_bytes_max());
+  if (!ops) {
+    return;
+  }
+  // Each write may fill a whole chunk of a sparse string.
+  const uint64_t chunk_bytes = types::PagingLimits().chunk_bytes;
+  std::set<uint64_t> chunks;
+  types::Command::Offsets offsets;
+  for (const types::BitfieldOp& op : *ops) {
+    if (op.writes()) {
+      chunks.insert(offsets.emplace_back(op.first_byte()) / chunk_bytes);
+    }
+  }
+  if (offsets.empty()) {
+    call.submit(own_read_operation(call, 1), render_reply);
+  } else if (chunks.size() == 1 || !call.lacks_memory_for((chunks.size() - 1) * chunk_bytes)) {
+    submit_on_key(call, offsets);
+  }
+}
+
+void bit_ops(KeyCall& call) {
+  const auto ops = read_bit_ops(call, UINT32_MAX);
+  if (!ops) {
+    return;
+  }
+  types::StringEdit edit{.fields = *ops};
+  if (types::bytes_written(*ops) > 0) {
+    types::edit_string(call.key(), &edit);
+    call.notify("setbit", edit.are_bits_changed);
+  } else {
+    const auto string = call.key().string();
+    for (const types::BitfieldOp& op : *ops) {
+      edit.field_results.push_back(string ? types::field_at(*string, op) : 0);
+    }
+  }
+  if (is_bitfield(call.spec())) {
+    call.reply().array(edit.field_results.size());
+  }
+  for (const types::BitfieldResult& result : edit.field_results) {
+    result ? call.reply().integer(*result) : call.reply().null();
+  }
 }
 
 // --- BITCOUNT, BITPOS ---
@@ -170,63 +219,14 @@ Async<> bitop(Call& call) {
   const Value result = co_await make_value(call, bits->size(), finish);
   Operation write = call.operation(OpKind::kSet, 2);
   if (result.size() == 0) {
-    types::pack_change(types::string_change::Delete{}, &write);
+    write.kind = OpKind::kModify;
+    write.modification = Modification::kDelete;
   }
   write.value = result;
   const Outcome written = co_await execute(call, write);
   if (!call.failed(written)) {
     call.reply().integer(static_cast<int64_t>(result.size()));
   }
-}
-
-void run_setbit(Call& call) {
-  constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
-  ArgumentReader args(call, 2);
-  types::BitfieldOp op{.kind = types::BitfieldOp::Kind::kSet};
-  op.offset_bits = read_bit_offset(call, args, 1, false);
-  op.value = args.integer(kBadBit);
-  args.require(op.value == 0 || op.value == 1, kBadBit);
-  if (!args.failed()) {
-    const std::string program = types::encode_bitfield({&op, 1});
-    call.submit(call.modification(types::string_change::EditBits{.program = program}),
-                render_bit_results<false>);
-  }
-}
-
-void run_getbit(Call& call) {
-  ArgumentReader args(call, 2);
-  const types::BitfieldOp bit{.offset_bits = read_bit_offset(call, args, 1, false)};
-  if (!args.failed()) {
-    call.submit(
-        step_operation(call, call.key(1), read_bitfield_step, types::encode_bitfield({&bit, 1})),
-        render_bit_results<false>);
-  }
-}
-
-void run_bitfield_command(Call& call) {
-  ArgumentReader args(call, 2);
-  const std::vector<types::BitfieldOp> ops = read_bitfield_ops(call, args);
-  if (args.failed()) {
-    return;
-  }
-  const std::string program = types::encode_bitfield(ops);
-  if (types::bytes_written(ops) > 0) {
-    // Each write may fill a whole chunk of a sparse string.
-    const uint64_t chunk_bytes = types::PagingLimits().chunk_bytes;
-    std::set<uint64_t> chunks;
-    for (const types::BitfieldOp& op : ops) {
-      if (op.writes()) {
-        chunks.insert(op.first_byte() / chunk_bytes);
-      }
-    }
-    if (!call.lacks_memory_for((chunks.size() - 1) * chunk_bytes)) {
-      call.submit(call.modification(types::string_change::EditBits{.program = program}),
-                  render_bit_results<true>);
-    }
-    return;
-  }
-  call.submit(step_operation(call, call.key(1), read_bitfield_step, program),
-              render_bit_results<true>);
 }
 
 void bitcount(KeyCall& call) {
@@ -262,7 +262,8 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .syntax = "key [start end [BYTE | BIT]]"},
     {.name = "bitfield",
      .id = CommandId::kBitfield,
-     .run = run_bitfield_command,
+     .run = run_bit_ops,
+     .on_key = bit_ops,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys =
@@ -276,7 +277,8 @@ constexpr CommandSpec kBitmapsCommands[] = {
                "value | INCRBY encoding offset increment>> ...]"},
     {.name = "bitfield_ro",
      .id = CommandId::kBitfieldRo,
-     .run = run_bitfield_command,
+     .run = run_bit_ops,
+     .on_key = bit_ops,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -304,7 +306,8 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .summary = "Finds the first bit that is set or clear.",
      .syntax = "key bit [start [end [BYTE | BIT]]]"},
     {.name = "getbit",
-     .run = run_getbit,
+     .run = run_bit_ops,
+     .on_key = bit_ops,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
@@ -313,7 +316,8 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .summary = "Returns the bit at an offset in a string.",
      .syntax = "key offset"},
     {.name = "setbit",
-     .run = run_setbit,
+     .run = run_bit_ops,
+     .on_key = bit_ops,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -326,20 +330,6 @@ constexpr CommandSpec kBitmapsCommands[] = {
 };
 
 }  // namespace
-
-void read_bitfield_step(KeyCall& call) {
-  std::vector<types::BitfieldOp> fields;
-  if (!types::decode_bitfield(call.arg(0), &fields) || types::bytes_written(fields) > 0) {
-    return call.key().fail(OutcomeCode::kStorageFailed);
-  }
-  const auto string = call.key().string();
-  std::vector<types::BitfieldResult> results;
-  results.reserve(fields.size());
-  for (const types::BitfieldOp& field : fields) {
-    results.push_back(string ? types::field_at(*string, field) : 0);
-  }
-  call.set_result(Value::taken(types::encode_results(results)));
-}
 
 std::span<const CommandSpec> bitmaps_commands() {
   return kBitmapsCommands;

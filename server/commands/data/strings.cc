@@ -12,6 +12,7 @@
 #include "protocol/command/comparison.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
+#include "replication/types/string/string_write.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
@@ -24,48 +25,64 @@ namespace {
 
 /// The options of SET, MSETEX and GETEX.
 struct StringOptions {
-  types::string_change::SetConditions terms;
+  OpFlags flags = 0;  // For NX, XX, GET and KEEPTTL.
   bool persist = false;
   std::optional<Comparison> comparison;
   size_t compared_at = 0;  // The argument index of the comparison's value or digest.
   uint64_t expire_at_ms = 0;
+
+  bool has(OpFlags flag) const { return (flags & flag) != 0; }
 };
 
 /// As in Redis, an option may be repeated, but conflicting options are an error, and only the last
 /// expiry time is checked.
-StringOptions read_string_options(Call& call, ArgumentReader& args) {
-  const bool is_set = call.spec().id == CommandId::kSet;
-  const bool is_getex = call.spec().id == CommandId::kGetex;
+StringOptions read_string_options(ArgumentReader& args, uint64_t now_ms) {
+  using namespace op_flag;
+  const bool is_set = args.spec().id == CommandId::kSet;
+  const bool is_getex = args.spec().id == CommandId::kGetex;
   StringOptions options;
-  types::string_change::SetConditions& terms = options.terms;
   std::optional<TimeArgument> expiry;
   size_t expiry_at = 0;
   while (args.has_more()) {
     const bool takes_condition = !is_getex && !options.comparison;
     if (const auto kind = args.take(kExpiryWords, 1)) {
-      args.require(!options.persist && !terms.keeps_expiry && expiry.value_or(*kind) == *kind);
+      args.require(!options.persist && !options.has(kKeepExpiry) &&
+                   expiry.value_or(*kind) == *kind);
       expiry = kind;
       expiry_at = args.skip();
-    } else if (takes_condition && !terms.if_present && args.take("nx")) {
-      terms.if_absent = true;
-    } else if (takes_condition && !terms.if_absent && args.take("xx")) {
-      terms.if_present = true;
+    } else if (takes_condition && !options.has(kIfPresent) && args.take("nx")) {
+      options.flags |= kIfAbsent;
+    } else if (takes_condition && !options.has(kIfAbsent) && args.take("xx")) {
+      options.flags |= kIfPresent;
     } else if (is_set && args.take("get")) {
-      terms.returns_old = true;
-    } else if (!expiry && args.take(is_getex ? "persist" : "keepttl")) {
-      (is_getex ? options.persist : terms.keeps_expiry) = true;
+      options.flags |= kReturnOld;
+    } else if (!expiry && !is_getex && args.take("keepttl")) {
+      options.flags |= kKeepExpiry;
+    } else if (!expiry && is_getex && args.take("persist")) {
+      options.persist = true;
     } else {
       const std::optional<Comparison> comparison = comparison_named(args.next());
-      args.require(comparison && is_set && !terms.if_absent && !terms.if_present &&
+      args.require(comparison && is_set && !options.has(kIfAbsent | kIfPresent) &&
                    (!options.comparison || options.comparison == comparison));
       options.comparison = comparison;
       options.compared_at = args.skip();
     }
   }
   if (expiry) {
-    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, call.now_ms());
+    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, now_ms);
   }
   return options;
+}
+
+/// Builds a SET that reads the key first. The value follows the key in the arguments.
+Operation conditional_set(Call& call, OpFlags flags, uint64_t expire_at_ms = 0,
+                          size_t key_index = 1) {
+  Operation set = call.operation(OpKind::kModify, key_index);
+  set.modification = Modification::kSet;
+  set.flags = flags;
+  set.value = Value::borrowed(call.arg(key_index + 1));
+  set.expire_at_ms = expire_at_ms;
+  return set;
 }
 
 // --- conditional writes and DIGEST ---
@@ -136,16 +153,14 @@ Async<> set_if_compared(Call& call, StringOptions options) {
     co_return;
   }
   if (*holds) {
-    const Operation write = call.modification(
-        types::string_change::ConditionalSet{Value::borrowed(call.arg(2)),
-                                             options.expire_at_ms,
-                                             {.keeps_expiry = options.terms.keeps_expiry}});
+    const Operation write =
+        conditional_set(call, options.flags & op_flag::kKeepExpiry, options.expire_at_ms);
     const Outcome written = co_await execute(call, write);
     if (call.failed(written)) {
       co_return;
     }
   }
-  if (options.terms.returns_old) {
+  if (options.has(op_flag::kReturnOld)) {
     old ? call.reply().bulk(old->bytes()) : call.reply().null();
   } else {
     *holds ? call.reply().ok() : call.reply().null();
@@ -170,9 +185,9 @@ Async<> delete_if_compared(Call& call) {
     holds = co_await compare_string(call, *old, *comparison, call.arg_count() - 1);
   }
   if (holds == true) {
-    const Operation removal = call.modification(types::string_change::Delete{});
+    const Operation removal = call.deletion();
     Outcome removed = co_await execute(call, removal);
-    render_integer(call, removed);
+    render_applied(call, removed);
   } else if (holds) {
     call.reply().integer(0);
   }
@@ -181,15 +196,15 @@ Async<> delete_if_compared(Call& call) {
 /// Implements MSETNX and MSETEX, which set all their keys if each meets the condition. The
 /// key-value pairs are the arguments from `first` up to, but not including, `end`.
 Async<> set_all_or_none(Call& call, size_t first, size_t end, StringOptions options) {
-  const types::string_change::SetConditions& terms = options.terms;
-  for (size_t index = first; index < end && (terms.if_absent || terms.if_present); index += 2) {
+  const bool is_conditional = options.has(op_flag::kIfAbsent | op_flag::kIfPresent);
+  for (size_t index = first; index < end && is_conditional; index += 2) {
     Operation read = call.operation(OpKind::kRead, index);
     read.flags = op_flag::kWithoutValues;
     const Outcome found = co_await execute(call, read);
     if (call.failed(found)) {
       co_return;
     }
-    if ((found_sibling(found, call.now_ms()) != nullptr) != terms.if_present) {
+    if ((found_sibling(found, call.now_ms()) != nullptr) != options.has(op_flag::kIfPresent)) {
       co_return call.reply().integer(0);
     }
   }
@@ -199,14 +214,10 @@ Async<> set_all_or_none(Call& call, size_t first, size_t end, StringOptions opti
   // value wins.
   bool is_repeated = false;
   for (size_t index = first; index < end; index += is_repeated ? 0 : 2) {
-    const bool if_absent = terms.if_absent && !is_repeated;
-    Operation write = call.operation(OpKind::kModify, index);
-    types::pack_change(
-        types::string_change::ConditionalSet{
-            .value = Value::borrowed(call.arg(index + 1)),
-            .expire_at_ms = options.expire_at_ms,
-            .terms = {.if_absent = if_absent, .keeps_expiry = terms.keeps_expiry}},
-        &write);
+    const bool if_absent = options.has(op_flag::kIfAbsent) && !is_repeated;
+    const OpFlags flags =
+        (options.flags & op_flag::kKeepExpiry) | (if_absent ? op_flag::kIfAbsent : 0);
+    const Operation write = conditional_set(call, flags, options.expire_at_ms, index);
     const Outcome written = co_await execute(call, write);
     if (failed_midway(call, written, index > first)) {
       co_return;
@@ -221,7 +232,7 @@ void run_msetnx(Call& call) {
     return call.error(arity_error(call.spec()));
   }
   StringOptions options;
-  options.terms.if_absent = true;
+  options.flags = op_flag::kIfAbsent;
   start_async(call, [options](Call& lasting) {
     return set_all_or_none(lasting, 1, lasting.arg_count(), options);
   });
@@ -235,7 +246,7 @@ void run_msetex(Call& call) {
   args.require(static_cast<size_t>(count) <= args.left() / 2,
                "ERR wrong number of key-value pairs");
   const size_t end = 2 + args.next(2 * static_cast<size_t>(count)).size();
-  const StringOptions options = read_string_options(call, args);
+  const StringOptions options = read_string_options(args, call.now_ms());
   if (!args.failed()) {
     start_async(
         call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, options); });
@@ -244,7 +255,7 @@ void run_msetex(Call& call) {
 
 void run_delex(Call& call) {
   if (call.arg_count() == 2) {
-    return call.submit(call.modification(types::string_change::Delete{}), render_integer);
+    return call.submit(call.deletion(), render_applied);
   }
   if (call.arg_count() != 4) {
     return call.error(arity_error(call.spec()));
@@ -288,14 +299,6 @@ void render_string(Call& call, Outcome& outcome) {
   }
 }
 
-/// Submits a conditional SET.
-void submit_set(Call& call, uint64_t expire_at_ms, types::string_change::SetConditions terms,
-                session::OutcomeRenderer render) {
-  call.submit(call.modification(types::string_change::ConditionalSet{Value::borrowed(call.arg(2)),
-                                                                     expire_at_ms, terms}),
-              render);
-}
-
 void run_get(Call& call) {
   call.submit(call.operation(OpKind::kRead), render_string);
 }
@@ -309,16 +312,16 @@ void run_set(Call& call) {
   uint64_t expire_at_ms = 0;
   if (call.arg_count() > 3) {
     ArgumentReader args(call, 3);
-    const StringOptions options = read_string_options(call, args);
+    const StringOptions options = read_string_options(args, call.now_ms());
     if (args.failed()) {
       return;
     }
     if (options.comparison) {
       return compare_and_set(call, options);
     }
-    if (options.terms != types::string_change::SetConditions{}) {
-      return submit_set(call, options.expire_at_ms, options.terms,
-                        options.terms.returns_old ? render_value : render_ok_or_null);
+    if (options.flags != 0) {
+      return call.submit(conditional_set(call, options.flags, options.expire_at_ms),
+                         options.has(op_flag::kReturnOld) ? render_value : render_ok_or_null);
     }
     expire_at_ms = options.expire_at_ms;
   }
@@ -340,43 +343,71 @@ void run_setex(Call& call) {
 }
 
 void run_setnx(Call& call) {
-  submit_set(call, 0, {.if_absent = true}, render_applied);
+  call.submit(conditional_set(call, op_flag::kIfAbsent), render_applied);
 }
 
 void run_getset(Call& call) {
-  submit_set(call, 0, {.returns_old = true}, render_value);
+  call.submit(conditional_set(call, op_flag::kReturnOld), render_value);
 }
 
-void run_getdel(Call& call) {
-  call.submit(call.modification(types::string_change::Delete{.returns_old = true}), render_value);
+void reply_with_string(KeyCall& call, std::optional<Value> string) {
+  string ? call.set_result(std::move(*string)) : call.reply().null();
+}
+
+void getdel(KeyCall& call) {
+  std::optional<Value> taken = types::take_string(call.key());
+  call.notify("del", taken.has_value());
+  reply_with_string(call, std::move(taken));
 }
 
 void run_getex(Call& call) {
+  // Invalid options must not count as a lookup of the key.
   ArgumentReader args(call, 2);
-  const StringOptions options = read_string_options(call, args);
+  if (args.checked(read_string_options(args, call.now_ms()))) {
+    call.arg_count() == 2 ? run_get(call) : run_on_key(call);
+  }
+}
+
+void getex(KeyCall& call) {
+  ArgumentReader args(call, 2);
+  const StringOptions options = read_string_options(args, call.sent_ms());
   if (args.failed()) {
     return;
   }
-  if (!options.persist && options.expire_at_ms == 0) {
-    return run_get(call);
+  std::optional<Value> string;
+  if (options.persist) {
+    call.notify("persist", types::persist_key(call.key(), &string));
+  } else if (types::expire_key(call.key(), options.expire_at_ms, {}, &string)) {
+    options.expire_at_ms <= call.now_ms() ? call.notify("del") : call.notify("expire");
   }
-  call.submit(options.persist
-                  ? call.modification(types::string_change::Persist{.returns_old = true})
-                  : call.modification(types::string_change::Expire{.at_ms = options.expire_at_ms,
-                                                                   .returns_old = true}),
-              render_value);
+  reply_with_string(call, std::move(string));
 }
 
-void run_append(Call& call) {
-  call.submit(call.modification(types::string_change::Append{.tail = call.arg(2)}), render_integer);
+void append(KeyCall& call) {
+  types::StringEdit edit{.appends = true, .patch = call.arg(2)};
+  call.notify("append", types::edit_string(call.key(), &edit));
+  call.reply().integer(static_cast<int64_t>(edit.size));
+}
+
+/// On failure, writes an error reply and returns nullopt.
+std::optional<uint64_t> read_setrange_offset(Arguments& call) {
+  ArgumentReader args(call, 2);
+  const int64_t offset = args.integer();
+  args.require(offset >= 0, error_text::kOffsetOutOfRange);
+  return args.checked(static_cast<uint64_t>(offset));
 }
 
 void run_setrange(Call& call) {
-  ArgumentReader args(call, 2);
-  const types::string_change::SetRange change{.offset = args.integer(), .patch = call.arg(3)};
-  args.require(change.offset >= 0, error_text::kOffsetOutOfRange);
-  if (!args.failed()) {
-    call.submit(call.modification(change), render_integer);
+  if (const std::optional<uint64_t> offset = read_setrange_offset(call)) {
+    submit_on_key(call, {*offset});
+  }
+}
+
+void setrange(KeyCall& call) {
+  if (const std::optional<uint64_t> offset = read_setrange_offset(call)) {
+    types::StringEdit edit{.offset = *offset, .patch = call.arg(3)};
+    call.notify("setrange", types::edit_string(call.key(), &edit));
+    call.reply().integer(static_cast<int64_t>(edit.size));
   }
 }
 
@@ -392,20 +423,20 @@ void getrange(KeyCall& call) {
   }
 }
 
-void run_increment(Call& call) {
+void increment(KeyCall& call) {
   const bool subtracts = call.spec().id == CommandId::kDecr || call.spec().id == CommandId::kDecrby;
   ArgumentReader args(call, 2);
   const int64_t by = args.has_more() ? args.integer() : 1;
   args.require(!subtracts || by != INT64_MIN, error_text::kDecrementOverflow);
   if (!args.failed()) {
-    call.submit(call.modification(types::string_change::Increment{.by = subtracts ? -by : by}),
-                render_integer);
+    call.set_result(types::increment_string(call.key(), subtracts ? -by : by));
+    call.notify("incrby");
   }
 }
 
-void run_incrbyfloat(Call& call) {
-  call.submit(call.modification(types::string_change::IncrementByFloat{.by = call.arg(2)}),
-              render_value);
+void incrbyfloat(KeyCall& call) {
+  call.set_result(types::increment_string_by_float(call.key(), call.arg(2)));
+  call.notify("incrbyfloat");
 }
 
 // --- MGET and MSET ---
@@ -473,7 +504,7 @@ constexpr CommandSpec counter_command(std::string_view name, CommandId id, int a
                                       std::string_view summary, std::string_view syntax) {
   return {.name = name,
           .id = id,
-          .run = run_increment,
+          .on_key = increment,
           .arity = arity,
           .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
           .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -716,7 +747,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key value [key value ...]"},
     {.name = "append",
      .id = CommandId::kAppend,
-     .run = run_append,
+     .on_key = append,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
@@ -741,7 +772,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key"},
     {.name = "getdel",
      .id = CommandId::kGetdel,
-     .run = run_getdel,
+     .on_key = getdel,
      .arity = 2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
@@ -752,6 +783,7 @@ constexpr CommandSpec kStringsCommands[] = {
     {.name = "getex",
      .id = CommandId::kGetex,
      .run = run_getex,
+     .on_key = getex,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -786,7 +818,7 @@ constexpr CommandSpec kStringsCommands[] = {
                     "key increment"),
     {.name = "incrbyfloat",
      .id = CommandId::kIncrbyfloat,
-     .run = run_incrbyfloat,
+     .on_key = incrbyfloat,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
@@ -861,6 +893,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .syntax = "key value"},
     {.name = "setrange",
      .run = run_setrange,
+     .on_key = setrange,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),

@@ -12,6 +12,7 @@
 #include "protocol/resp/number.h"
 #include "replication/core/replica_group.h"
 #include "replication/types/data_type.h"
+#include "replication/types/string/string_write.h"
 #include "server/commands/common/async.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
@@ -62,7 +63,8 @@ Async<> delete_keys(Call& call) {
   int64_t deleted = 0;
   const GatherOptions options;
   const auto prepare = [](size_t, Operation* removal) {
-    types::pack_change(types::string_change::Delete{}, removal);
+    removal->kind = OpKind::kModify;
+    removal->modification = Modification::kDelete;
   };
   const auto take = [&deleted](size_t, Outcome& outcome) { deleted += outcome.integer; };
   const bool is_done = co_await gather(call, options, prepare, take);
@@ -85,7 +87,7 @@ Async<> count_existing_keys(Call& call) {
   }
 }
 
-void read_expire_conditions(ArgumentReader& args, types::string_change::ExpireConditions* terms) {
+void read_expire_conditions(ArgumentReader& args, types::ExpireConditions* terms) {
   const Keyword<bool*> conditions[] = {{"nx", &terms->if_none},
                                        {"xx", &terms->if_any},
                                        {"gt", &terms->if_later},
@@ -118,34 +120,36 @@ void run_ttl(Call& call) {
   read_key_metadata(call, render_expiry);
 }
 
-void run_persist(Call& call) {
-  call.submit(call.modification(types::string_change::Persist{}), render_applied);
+void persist(KeyCall& call) {
+  const bool is_changed = types::persist_key(call.key());
+  call.notify("persist", is_changed);
+  call.reply().integer(is_changed ? 1 : 0);
 }
 
-void run_expire(Call& call) {
+void expire(KeyCall& call) {
   const CommandId id = call.spec().id;
-  types::string_change::Expire expire;
+  types::ExpireConditions terms;
   ArgumentReader args(call, 3);
-  read_expire_conditions(args, &expire.terms);
+  read_expire_conditions(args, &terms);
   const int64_t given = args.at(2).integer();
   if (args.failed()) {
     return;
   }
   const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
                           .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
-  const auto at_ms = absolute_ms(given, kind, call.now_ms());
-  if (!at_ms) {
+  const auto time_ms = absolute_ms(given, kind, call.sent_ms());
+  if (!time_ms) {
     return call.error(invalid_expire_error(call.spec()));
   }
-  // Use at least 1, because 0 means no expiry. Any time in the past deletes the key.
-  expire.at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
-  call.submit(call.modification(expire), render_applied);
+  const auto at_ms = static_cast<uint64_t>(std::max<int64_t>(*time_ms, 1));
+  const bool is_changed = types::expire_key(call.key(), at_ms, terms);
+  at_ms <= call.now_ms() ? call.notify("del", is_changed) : call.notify("expire", is_changed);
+  call.reply().integer(is_changed ? 1 : 0);
 }
 
 void run_del(Call& call) {
-  call.arg_count() == 2
-      ? call.submit(call.modification(types::string_change::Delete{}), render_integer)
-      : run_async<delete_keys>(call);
+  call.arg_count() == 2 ? call.submit(call.deletion(), render_applied)
+                        : run_async<delete_keys>(call);
 }
 
 void run_exists(Call& call) {
@@ -211,7 +215,7 @@ Async<Copied> copy_value(Call& call, CopyTarget target, bool deletes_source) {
     if (deletes_source) {
       // That would destroy the siblings that the copy lacks. An empty SETRANGE writes nothing, but
       // fails if the keyspace leaves those siblings for the application to resolve.
-      const Operation probe = call.modification(types::string_change::SetRange{});
+      const Operation probe = command_operation(call, call.key(1), "setrange", "0", "");
       const Outcome probed = co_await execute(call, probe);
       if (call.failed(probed)) {
         co_return Copied::kFailed;
@@ -239,7 +243,7 @@ Async<> move_key(Call& call, CopyTarget target) {
     copied = co_await copy_value(call, target, /*deletes_source=*/true);
   }
   if (copied == Copied::kDone) {
-    const Operation removal = call.modification(types::string_change::Delete{});
+    const Operation removal = call.deletion();
     const Outcome removed = co_await execute(call, removal);
     if (failed_midway(call, removed)) {
       co_return;
@@ -500,7 +504,7 @@ constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::s
                                      std::string_view summary, std::string_view syntax) {
   return {.name = name,
           .id = id,
-          .run = run_expire,
+          .on_key = expire,
           .arity = -3,
           .flags = {CommandFlag::kWrite, CommandFlag::kFast},
           .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
@@ -550,7 +554,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .syntax = "key"},
     {.name = "persist",
      .id = CommandId::kPersist,
-     .run = run_persist,
+     .on_key = persist,
      .arity = 2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),

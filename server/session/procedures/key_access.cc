@@ -8,8 +8,6 @@
 #include "replication/types/execution/large_strings.h"
 #include "replication/types/items.h"
 #include "replication/types/mutation.h"
-#include "replication/types/string/bitfield.h"
-#include "replication/types/string/string_change.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 #include "server/session/service/outcome_text.h"
@@ -41,25 +39,12 @@ constexpr size_t kWriteOverheadBytes = 128;
 /// Returns the memory that a write keeps until the commit.
 uint64_t written_bytes(const Operation& write) {
   constexpr uint64_t kElementOverheadBytes = 64;
-  return write.value.size() + kElementOverheadBytes * types::argument_count(write);
-}
-
-/// Returns the byte offsets at which SETRANGE, SETBIT or BITFIELD writes.
-std::vector<uint64_t> edited_offsets(const Operation& write) {
-  if (write.modification == Modification::kSetRange) {
-    return {static_cast<uint64_t>(write.operand)};
-  }
-  std::vector<uint64_t> offsets;
-  std::vector<types::BitfieldOp> ops;
-  if (write.modification == Modification::kBitfield &&
-      types::decode_bitfield(write.value.bytes(), &ops)) {
-    for (const types::BitfieldOp& op : ops) {
-      if (op.writes()) {
-        offsets.push_back(op.offset_bits / 8);
-      }
-    }
-  }
-  return offsets;
+  constexpr size_t kCommandOverheadBytes = 48;
+  // A write to a string keeps neither the command nor its copy of the key.
+  return write.modification == Modification::kValueCommand
+             ? write.value.size() -
+                   std::min(write.value.size(), kCommandOverheadBytes + write.key.key.size())
+             : write.value.size() + kElementOverheadBytes * types::argument_count(write);
 }
 
 }  // namespace
@@ -217,7 +202,7 @@ void KeyAccess::count_key(const KeyRef& key) {
 /// The write fills or copies them, although its arguments do not include them.
 void KeyAccess::count_padding(const Operation& write) {
   const StoreGateway& gateway = hub_.gateway();
-  for (const uint64_t offset : edited_offsets(write)) {
+  for (const uint64_t offset : types::edited_offsets(write)) {
     const bool merges =
         gateway.quorums_of(write.key).is_sloppy() || gateway.has_local_scope(write.key);
     const uint64_t chunk_bytes = types::allows_chunks(gateway.keyspace_of(write.key), merges)
@@ -297,7 +282,7 @@ bool KeyAccess::delete_listed(const commands::CommandSpec& spec) {
   }
   Operation deletion;
   deletion.kind = OpKind::kModify;
-  types::pack_change(types::string_change::Delete{}, &deletion);
+  deletion.modification = Modification::kDelete;
   for (; !listed_.empty(); listed_.pop_back()) {
     deletion.key = layout.client_key(listed_.back().database, listed_.back().name);
     const std::optional<Outcome> outcome = run(spec, deletion);

@@ -14,44 +14,10 @@ struct Event {
   uint32_t event_class = event_class::kString;
 };
 
-Event of_modification(const Operation& operation, uint64_t now_ms) {
-  switch (operation.modification) {
-    case Modification::kSet:
-      return {"set"};
-    case Modification::kDelete:
-    case Modification::kGetDelete:
-      return {"del", event_class::kGeneric};
-    case Modification::kAppend:
-      return {"append"};
-    case Modification::kSetRange:
-      return {"setrange"};
-    case Modification::kIncrement:
-      return {"incrby"};
-    case Modification::kIncrementByFloat:
-      return {"incrbyfloat"};
-    case Modification::kExpire:
-      return {operation.expire_at_ms <= now_ms ? std::string_view("del") : "expire",
-              event_class::kGeneric};
-    case Modification::kPersist:
-      return {"persist", event_class::kGeneric};
-    case Modification::kBitfield:
-      return {"setbit"};
-    case Modification::kCommand:
-    case Modification::kRemoveExpiredFields:
-    case Modification::kTidyCounters:
-    case Modification::kProcedure:
-    case Modification::kMigrate:
-    case Modification::kSplitString:
-    case Modification::kEvict:
-    case Modification::kNone:
-      break;
-  }
-  return {};
-}
-
-/// Returns the operation's main keyspace event, such as "set" or "lpush", as opposed to
-/// accompanying events such as "new". The name is empty if there is none.
-Event event_of(const commands::CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
+/// Returns the operation's main keyspace event, such as "set", as opposed to
+/// accompanying events such as "new". The name is empty if there is none, or if a KeyHandler
+/// reports the events.
+Event event_of(const commands::CommandSpec& spec, const Operation& operation) {
   const bool deletes =
       operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
   switch (spec.id) {
@@ -97,7 +63,9 @@ Event event_of(const commands::CommandSpec& spec, const Operation& operation, ui
     case OpKind::kRemove:
       return {"ddel", event_class::kGeneric};
     case OpKind::kModify:
-      return of_modification(operation, now_ms);
+      return deletes                                        ? Event{"del", event_class::kGeneric}
+             : operation.modification == Modification::kSet ? Event{"set"}
+                                                            : Event{};
     default:
       return {};
   }
@@ -130,7 +98,7 @@ KeyEvents::KeyEvents(const commands::CommandSpec& spec, const Operation& operati
   if (reads_) {
     return;
   }
-  const Event event = event_of(spec, operation, now_ms);
+  const Event event = event_of(spec, operation);
   name_ = event.name;
   class_ = event.event_class;
   sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
@@ -148,8 +116,7 @@ void KeyEvents::add_to(std::vector<notifications::KeyEvent>* events, const Outco
     return;
   }
   add_if(may_miss_ && !is_hit(outcome, now_ms_), "keymiss", event_class::kKeyMiss);
-  if (outcome.events == 0 &&
-      (reads_ || !outcome.applied || (outcome.effects & effect::kUnchanged) != 0)) {
+  if (outcome.events == 0 && (reads_ || !outcome.applied)) {
     return;
   }
   add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);

@@ -54,6 +54,14 @@ inline constexpr std::pair<std::string_view, uint32_t> kCommandEvents[] = {
     {"xgroup-createconsumer", event_class::kStream},
     {"xgroup-delconsumer", event_class::kStream},
     {"pfadd", event_class::kString},
+    {"append", event_class::kString},
+    {"setrange", event_class::kString},
+    {"setbit", event_class::kString},
+    {"incrby", event_class::kString},
+    {"incrbyfloat", event_class::kString},
+    {"del", event_class::kGeneric},
+    {"expire", event_class::kGeneric},
+    {"persist", event_class::kGeneric},
 };
 
 /// One of kCommandEvents. An unknown name does not compile.

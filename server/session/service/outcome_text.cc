@@ -92,8 +92,6 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
              "'disk-reserve' free; nothing was applied";
     case OutcomeCode::kRequestTooLarge:
       return std::string(kRequestTooLargeError);
-    case OutcomeCode::kBadOffset:
-      return "ERR offset is out of range";
     case OutcomeCode::kTooManyElements:
       return "ERR the key would have more than " + std::to_string(types::kElementsMax) +
              " elements, nothing was applied";

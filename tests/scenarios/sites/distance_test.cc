@@ -74,7 +74,7 @@ TEST_P(DistantSites, ConcurrentCommandsDoNotWaitForEachOther) {
 
 TEST_P(DistantSites, CommandsThatWriteNothingDoNotWaitForEachOther) {
   start_sites({.nodes = {1, 1, 1}});
-  expect_no_queueing(modify(Modification::kGetDelete));
+  expect_no_queueing(modify(StringCall::kGetDelete));
 }
 
 TEST_P(DistantSites, FirstCommandAfterAnOutageNeedsNoElection) {
@@ -206,7 +206,7 @@ TEST_F(PipelinedLog, RetryFindsItsReplyInAnyUncommittedEntry) {
   drops_ = [&](NodeId, NodeId, const Message& message) {
     return leader_body<ExecuteReply>(message) != nullptr && !std::exchange(is_lost, true);
   };
-  const ClientToken retried = submit(4, modify(Modification::kGetDelete));
+  const ClientToken retried = submit(4, modify(StringCall::kGetDelete));
   ASSERT_TRUE(run_until([&] { return is_lost; }));
   delay([](NodeId, NodeId, const Message& message) {
     return leader_body<AppendReply>(message) != nullptr;

@@ -21,7 +21,7 @@ class MergeableWrites : public SiteCluster {
   Operation remove_field(std::string_view name) const { return elements(What::kRemove, {name}); }
   Operation del() const { return modify(Modification::kDelete); }
   Operation expire_in(uint64_t ms) const {
-    Operation operation = modify(Modification::kExpire);
+    Operation operation = modify(StringCall::kExpire);
     operation.expire_at_ms = world_.now.cluster_ms + ms;
     return operation;
   }
@@ -318,7 +318,7 @@ TEST_P(MergeableHashes, LaterPersistBeatsAConcurrentExpire) {
   pass_ms(100);
   run(4, expire_in(1000));
   pass_ms(10);
-  EXPECT_EQ(run(1, modify(Modification::kPersist)).integer, 1);
+  EXPECT_EQ(run(1, modify(StringCall::kPersist)).integer, 1);
   pass_ms(2000);
   EXPECT_TRUE(replicas_agree());
   EXPECT_EQ(fields(4).size(), GetParam());
@@ -353,7 +353,7 @@ TEST_P(MergeableHashes, PurgeWaitsForEverySite) {
   run(1, expire_in(1000));
   pass_ms(100);
   black_hole();
-  run(4, modify(Modification::kPersist));
+  run(4, modify(StringCall::kPersist));
   pass_ms(4000);
   run(1, set_field("new", "v"));
   pass_ms(8000);

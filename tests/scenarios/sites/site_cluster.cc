@@ -18,7 +18,7 @@ void SiteCluster::start(const Shape& shape) {
   }
   // GETDEL needs the leader in every scope, and writes nothing if the key is absent.
   for (const size_t key : {kOther, kWestKey}) {
-    const Operation probe = modify(Modification::kGetDelete, {}, key);
+    const Operation probe = modify(StringCall::kGetDelete, {}, key);
     run(world_.cluster_config.ring.owners(probe.key.partition).front(), probe);
     for (NodeId node = 1; node <= node_count(); ++node) {
       run(node, probe);

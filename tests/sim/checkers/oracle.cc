@@ -37,22 +37,16 @@ const char* kind_name(const Write& write) {
     default:
       break;
   }
-  switch (write.modification) {
-    case Modification::kDelete:
-      return "DEL";
-    case Modification::kIncrement:
-      return "INCR";
-    case Modification::kAppend:
-      return "APPEND";
-    case Modification::kExpire:
-      return "EXPIRE";
-    case Modification::kPersist:
-      return "PERSIST";
-    case Modification::kSet:
-      return "SETNX";
-    default:
-      return "MODIFY";
+  const std::pair<calls::Change, const char*> names[] = {
+      {Modification::kDelete, "DEL"},    {StringCall::kIncrement, "INCR"},
+      {StringCall::kAppend, "APPEND"},   {StringCall::kExpire, "EXPIRE"},
+      {StringCall::kPersist, "PERSIST"}, {Modification::kSet, "SETNX"}};
+  for (const auto& [change, name] : names) {
+    if (change == write.modification) {
+      return name;
+    }
   }
+  return "MODIFY";
 }
 
 }  // namespace
@@ -99,8 +93,7 @@ void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome*
   write.applied = outcome->applied || write.kind == OpKind::kSet || write.is_put();
   write.integer = outcome->integer;
   write.is_strict = outcome->strict;
-  if (write.modification == Modification::kIncrement ||
-      write.modification == Modification::kAppend) {
+  if (write.modification == StringCall::kIncrement || write.modification == StringCall::kAppend) {
     write.applied = true;
   }
   if (write.expire_at_ms != 0 && outcome->dot.is_zero()) {
@@ -638,8 +631,8 @@ bool Oracle::must_be_live(uint32_t key, uint32_t site) const {
     const Write& write = writes_[number];
     const bool makes_version = write.kind == OpKind::kPut || write.kind == OpKind::kSet ||
                                write.modification == Modification::kSet ||
-                               write.modification == Modification::kIncrement ||
-                               write.modification == Modification::kAppend;
+                               write.modification == StringCall::kIncrement ||
+                               write.modification == StringCall::kAppend;
     return makes_version && write.write_result == WriteResult::kAcked && write.applied &&
            !is_remote(write) && write.invoked_us > deletes_over_us;
   });

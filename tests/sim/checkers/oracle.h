@@ -13,6 +13,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
+#include "tests/calls/string_call.h"
 #include "tests/sim/checkers/seen_writes.h"
 #include "tests/sim/world/plan.h"
 
@@ -36,7 +37,7 @@ struct Write {
   uint32_t key = 0;
   uint32_t site = 0;  // The site of the node that received the request.
   OpKind kind = OpKind::kSet;
-  Modification modification = Modification::kNone;
+  calls::Change modification;
   std::string value;  // The value, if any, which is unique among the key's writes.
   uint64_t invoked_us = 0;
   uint64_t acked_us = kNever;
@@ -55,11 +56,11 @@ struct Write {
 
   bool is_put() const { return kind == OpKind::kPut || kind == OpKind::kRemove; }
   bool changes_ttl() const {
-    return modification == Modification::kExpire || modification == Modification::kPersist;
+    return modification == StringCall::kExpire || modification == StringCall::kPersist;
   }
   bool may_delete() const {
     return kind == OpKind::kRemove || modification == Modification::kDelete ||
-           modification == Modification::kGetDelete;
+           modification == StringCall::kGetDelete;
   }
 };
 

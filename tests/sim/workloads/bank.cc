@@ -103,10 +103,12 @@ class BankClient final : public WorkloadClient {
     if (use.key >= kBankStrings) {
       return on_elements(workload_, use.key, {.what = calls::What::kPush, .arguments = {entry}});
     }
-    Request request = use.kind == kSet
-                          ? on(workload_, use.key, OpKind::kSet, Modification::kNone)
-                          : on(workload_, use.key, OpKind::kModify, Modification::kAppend);
+    Request request = on(workload_, use.key, use.kind == kSet ? OpKind::kSet : OpKind::kModify,
+                         Modification::kNone);
     request.operation.value = Value::copied(entry);
+    if (use.kind != kSet) {
+      calls::set_change(&request.operation, StringCall::kAppend);
+    }
     return request;
   }
 

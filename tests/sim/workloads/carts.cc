@@ -106,8 +106,8 @@ class CartClient final : public WorkloadClient {
 
   /// Sends EXPIRE, or PERSIST if `ttl_ms` is 0.
   void send_expire(size_t workload, uint32_t ttl_ms) {
-    Request request = on(workload, 0, OpKind::kModify,
-                         ttl_ms == 0 ? Modification::kPersist : Modification::kExpire);
+    Request request =
+        on(workload, 0, OpKind::kModify, ttl_ms == 0 ? StringCall::kPersist : StringCall::kExpire);
     request.ttl_ms = ttl_ms;
     request.is_mergeable = true;
     request_on(workload, std::move(request),
@@ -119,9 +119,9 @@ class CartClient final : public WorkloadClient {
 
   void request_on(size_t workload, Request request, Done done) {
     Effect effect;  // This is a placeholder, because carts have their own checker.
-    const Modification modification = request.operation.modification;
+    const calls::Change modification = calls::change_of(request.operation);
     const bool moves_end =
-        modification == Modification::kExpire || modification == Modification::kPersist;
+        modification == StringCall::kExpire || modification == StringCall::kPersist;
     effect.kind = moves_end ? Effect::Kind::kExpire : Effect::Kind::kRead;
     ask(
         workload, std::move(request), {effect}, [](Call&, const Reply&) { return true; },

@@ -84,15 +84,15 @@ void Client::act() {
              : choice < 70 ? write(key, OpKind::kModify, Modification::kSet)
                            : write_versions(key);
     case KeyClass::kCounter:
-      return choice < 30 ? read(key, true) : write(key, OpKind::kModify, Modification::kIncrement);
+      return choice < 30 ? read(key, true) : write(key, OpKind::kModify, StringCall::kIncrement);
     case KeyClass::kLog:
-      return choice < 60 ? read(key, true) : write(key, OpKind::kModify, Modification::kAppend);
+      return choice < 60 ? read(key, true) : write(key, OpKind::kModify, StringCall::kAppend);
     case KeyClass::kExpiry:
       return choice < 30   ? read(key, false)
              : choice < 50 ? write(key, OpKind::kSet, Modification::kNone)
              : choice < 60 ? write_versions(key)
-             : choice < 85 ? write(key, OpKind::kModify, Modification::kExpire)
-                           : write(key, OpKind::kModify, Modification::kPersist);
+             : choice < 85 ? write(key, OpKind::kModify, StringCall::kExpire)
+                           : write(key, OpKind::kModify, StringCall::kPersist);
     case KeyClass::kShortLived:
       return choice < 60   ? read(key, true)
              : choice < 90 ? write(key, OpKind::kSet, Modification::kNone)
@@ -125,29 +125,26 @@ void Client::write_versions(uint32_t key) {
   write(key, removes ? OpKind::kRemove : OpKind::kPut, Modification::kNone);
 }
 
-void Client::write(uint32_t key, OpKind kind, Modification modification) {
+void Client::write(uint32_t key, OpKind kind, calls::Change modification) {
   Request request;
   Operation& operation = request.operation;
   operation.kind = kind;
-  operation.modification = modification;
   operation.key = cluster_.keys()[key];
   Write event;
   event.key = key;
   event.kind = kind;
   event.modification = modification;
   const bool has_value = kind == OpKind::kPut || kind == OpKind::kSet ||
-                         modification == Modification::kSet ||
-                         modification == Modification::kAppend;
+                         modification == Modification::kSet || modification == StringCall::kAppend;
   if (has_value) {
     event.value = "c" + std::to_string(number_) + "." + std::to_string(++values_) +
-                  (modification == Modification::kAppend ? ";" : "");
+                  (modification == StringCall::kAppend ? ";" : "");
     operation.value = Value::copied(event.value);
   }
-  if (modification == Modification::kIncrement) {
-    operation.operand = 1;
-  } else if (modification == Modification::kSet) {
+  calls::set_change(&operation, modification);
+  if (modification == Modification::kSet) {
     operation.flags = op_flag::kIfAbsent;
-  } else if (modification == Modification::kExpire) {
+  } else if (modification == StringCall::kExpire) {
     operation.expire_at_ms = 4'000'000'000'000 + prng_.below(1000);
   }
   if (cluster_.plan().keys[key] == KeyClass::kShortLived && !prng_.one_in(5)) {
@@ -219,8 +216,8 @@ void Client::ask(Request request, Write event, const SavedContext& given) {
   const Number node = any_node();
   event.site = cluster_.plan().sites.of(node);
   const bool is_atomic = event.modification == Modification::kSet ||
-                         event.modification == Modification::kIncrement ||
-                         event.modification == Modification::kAppend;
+                         event.modification == StringCall::kIncrement ||
+                         event.modification == StringCall::kAppend;
   request.is_mergeable = !is_atomic && asked.quorum.as_configured() && asked.quorum.timeout_ms == 0;
   asked.write = cluster_.oracle().begin_write(std::move(event));
   request.write = asked.write;
@@ -230,8 +227,11 @@ void Client::ask(Request request, Write event, const SavedContext& given) {
                          "client " + std::to_string(number_) + " asks node " +
                              std::to_string(node) + ": write #" + std::to_string(write.number) +
                              " kind " + std::to_string(static_cast<int>(write.kind)) + "/" +
-                             std::to_string(static_cast<int>(write.modification)) + " key " +
-                             std::to_string(write.key) + " '" + write.value + "'");
+                             std::to_string(static_cast<int>(write.modification.modification)) +
+                             (write.modification.call
+                                  ? "/" + std::to_string(static_cast<int>(*write.modification.call))
+                                  : "") +
+                             " key " + std::to_string(write.key) + " '" + write.value + "'");
   }
   cluster_.ask(node, std::move(request),
                [this, asked = std::move(asked)](Reply&& reply) { took(asked, std::move(reply)); });

@@ -31,7 +31,7 @@ class Client {
   void act();
   void read(uint32_t key, bool is_get);
   void write_versions(uint32_t key);
-  void write(uint32_t key, OpKind kind, Modification modification);
+  void write(uint32_t key, OpKind kind, calls::Change modification);
   /// A write that is waiting for its reply.
   struct SentWrite {
     uint32_t write = 0;

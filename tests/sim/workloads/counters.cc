@@ -29,8 +29,7 @@ class CounterClient final : public WorkloadClient {
   }
 
   void increment(size_t workload) {
-    Request request = on(workload, 0, OpKind::kModify, Modification::kIncrement);
-    request.operation.operand = 1;
+    Request request = on(workload, 0, OpKind::kModify, StringCall::kIncrement);
     if (is_in_hash_) {
       request.operation = calls::operation_for(
           request.operation.key,
@@ -62,7 +61,7 @@ class CounterClient final : public WorkloadClient {
   }
 
   void send_expire(size_t workload) {
-    Request request = on(workload, 0, OpKind::kModify, Modification::kExpire);
+    Request request = on(workload, 0, OpKind::kModify, StringCall::kExpire);
     request.ttl_ms = static_cast<uint32_t>(prng_.between(20, 1'000));
     Effect effect;
     effect.kind = Effect::Kind::kExpire;

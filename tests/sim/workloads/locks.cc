@@ -75,7 +75,7 @@ class LockClient final : public WorkloadClient {
     Effect removed;
     removed.kind = Effect::Kind::kDelete;
     ask(
-        held.workload, on(held.workload, 0, OpKind::kModify, Modification::kGetDelete),
+        held.workload, on(held.workload, 0, OpKind::kModify, StringCall::kGetDelete),
         {seen, removed},
         [](Call& call, const Reply& reply) {
           const Outcome& outcome = reply.outcome;

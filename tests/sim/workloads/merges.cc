@@ -41,8 +41,8 @@ class MergeClient final : public WorkloadClient {
         operation.value = Value::copied(token + " ");
         break;
       case Kind::kAppend:
-        operation.modification = Modification::kAppend;
         operation.value = Value::copied(token + " ");
+        calls::set_change(&operation, StringCall::kAppend);
         break;
       case Kind::kAddMember:
       case Kind::kPush:
@@ -55,12 +55,12 @@ class MergeClient final : public WorkloadClient {
         operation.modification = Modification::kDelete;
         break;
       case Kind::kExpire:
-        operation.modification = Modification::kExpire;
+        calls::set_change(&operation, StringCall::kExpire);
         request.ttl_ms = static_cast<uint32_t>(prng_.one_in(2) ? prng_.between(1'000, 5'000)
                                                                : prng_.between(600'000, 900'000));
         break;
       case Kind::kPersist:
-        operation.modification = Modification::kPersist;
+        calls::set_change(&operation, StringCall::kPersist);
         break;
     }
     return request;

@@ -98,11 +98,10 @@ class SerialClient final : public WorkloadClient {
         operation.flags |= op_flag::kReturnOld;
         break;
       case kGetDelete:
-        operation.modification = Modification::kGetDelete;
+        calls::set_change(&operation, StringCall::kGetDelete);
         break;
       case kIncrement:
-        operation.modification = Modification::kIncrement;
-        operation.operand = 1;
+        calls::set_change(&operation, StringCall::kIncrement);
         break;
       case kPush:
         return on_elements(workload_, kListKey, {.what = What::kPush, .arguments = {token}});

@@ -69,8 +69,8 @@ class SessionClient final : public WorkloadClient {
     if (!cluster_.plan().is_strict_within_site(key_of(workload_, key))) {
       return think();
     }
-    Request request = on(workload_, key, OpKind::kModify,
-                         persists ? Modification::kPersist : Modification::kExpire);
+    Request request =
+        on(workload_, key, OpKind::kModify, persists ? StringCall::kPersist : StringCall::kExpire);
     request.operation.expire_at_ms = persists ? 0 : kDistantMs + prng_.below(1000);
     request.is_mergeable = true;
     cluster_.ask(node_, std::move(request), [this](Reply&&) { think(); });

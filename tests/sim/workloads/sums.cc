@@ -3,7 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "replication/types/string/string_change.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/sim/workloads/workload_client.h"
 
@@ -65,10 +64,14 @@ class SumClient final : public WorkloadClient {
     return checker_.sums(target.workload, target.key, target.name);
   }
 
-  Operation on_string(const Target& target, auto change) const {
+  /// `number` is the increment or the expiry time. A SET writes 0.
+  Operation on_string(const Target& target, calls::Change change, uint64_t number = 0) const {
     Operation operation =
         on(target.workload, target.key, OpKind::kModify, Modification::kNone).operation;
-    types::pack_change(std::move(change), &operation);
+    operation.value = Value::copied(change == Modification::kSet ? "0" : "");
+    operation.expire_at_ms = change == StringCall::kExpire ? number : 0;
+    calls::set_change(&operation, change, static_cast<int64_t>(number));
+    operation.flags |= change == StringCall::kIncrement ? op_flag::kMergeable : 0;
     return operation;
   }
 
@@ -120,10 +123,10 @@ class SumClient final : public WorkloadClient {
     Request request = on(target.workload, target.key, OpKind::kModify, Modification::kNone);
     request.operation =
         type == kTypeString
-            ? on_string(target, types::string_change::Increment{static_cast<int64_t>(amount)})
+            ? on_string(target, StringCall::kIncrement, amount)
             : on_element(target, type == kTypeHash ? What::kIncrement : What::kIncrementScore,
                          amount);
-    request.operation.flags |= type == kTypeString ? 0 : op_flag::kAddsFirst;
+    request.operation.flags |= op_flag::kAddsFirst;
     request.is_mergeable = true;
     ask(target.workload, std::move(request), [=, this](const Call& call, const Reply& reply) {
       sums(target).may_apply(amount);
@@ -139,11 +142,11 @@ class SumClient final : public WorkloadClient {
     const uint8_t type = kSumKeyTypes[target.key];
     const bool deletes = prng_.one_in(2);
     const Operation write =
-        type != kTypeString ? on_element(target, deletes             ? What::kRemove
-                                                 : type == kTypeHash ? What::kPut
-                                                                     : What::kSetScore)
-        : deletes           ? on_string(target, types::string_change::Delete{})
-                  : on_string(target, types::string_change::ConditionalSet{Value::copied("0")});
+        type != kTypeString
+            ? on_element(target, deletes             ? What::kRemove
+                                 : type == kTypeHash ? What::kPut
+                                                     : What::kSetScore)
+            : on_string(target, deletes ? Modification::kDelete : Modification::kSet);
     ask(target.workload, transaction({read_of(target), write}, 0),
         [=, this](const Call& call, const Reply& reply) {
           if (!must_survive(call, reply)) {
@@ -162,7 +165,7 @@ class SumClient final : public WorkloadClient {
     const uint64_t at_ms = began_ms + (prng_.one_in(2) ? 12'000 : 86'400'000);
     const size_t renewal = sums(target).begin_renewal(at_ms);
     ask(target.workload,
-        transaction({read_of(target), on_string(target, types::string_change::Expire{at_ms})}, 0),
+        transaction({read_of(target), on_string(target, StringCall::kExpire, at_ms)}, 0),
         [=, this](const Call& call, const Reply& reply) {
           const auto steps =
               must_survive(call, reply) ? step_outcomes(reply.outcome) : std::vector<Outcome>();
@@ -176,11 +179,11 @@ class SumClient final : public WorkloadClient {
   /// renewed key gets no SET, which would reset expired increments without the checker's knowledge.
   void limit(const Target& target, uint64_t amount) {
     const uint64_t began_ms = true_ms(cluster_.queue().now_us());
-    const types::string_change::ConditionalSet create{Value::copied("0"), 0, {.if_absent = true}};
-    const types::string_change::Increment add{static_cast<int64_t>(amount)};
+    Operation create = on_string(target, Modification::kSet);
+    create.flags = op_flag::kIfAbsent;
     ask(target.workload,
-        transaction({target.key == kSumWindowKey ? on_string(target, create) : read_of(target),
-                     on_string(target, add), read_of(target)},
+        transaction({target.key == kSumWindowKey ? create : read_of(target),
+                     on_string(target, StringCall::kIncrement, amount), read_of(target)},
                     op_flag::kAddsFirst),
         [=, this](const Call& call, const Reply& reply) {
           sums(target).may_apply(amount);

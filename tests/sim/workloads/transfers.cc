@@ -40,8 +40,7 @@ class TransferClient final : public WorkloadClient {
   }
 
   void deposit(size_t workload, uint32_t key) {
-    Request request = on(workload, key, OpKind::kModify, Modification::kIncrement);
-    request.operation.operand = 1;
+    Request request = on(workload, key, OpKind::kModify, StringCall::kIncrement);
     ask(
         workload, std::move(request), {adding(key, 1)},
         [](Call& call, const Reply& reply) {
@@ -52,8 +51,8 @@ class TransferClient final : public WorkloadClient {
   }
 
   Program::Step increment(size_t workload, uint32_t key, int64_t amount) const {
-    Program::Step step{on(workload, key, OpKind::kModify, Modification::kIncrement).operation};
-    step.operation.operand = amount;
+    Program::Step step{on(workload, key, OpKind::kModify, Modification::kNone).operation};
+    calls::set_change(&step.operation, StringCall::kIncrement, amount);
     return step;
   }
 

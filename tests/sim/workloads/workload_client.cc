@@ -114,12 +114,11 @@ uint32_t WorkloadClient::key_of(size_t workload, uint32_t key) const {
   return cluster_.plan().workloads[workload].first_key + key;
 }
 
-Request WorkloadClient::on(size_t workload, uint32_t key, OpKind kind,
-                           Modification modification) const {
+Request WorkloadClient::on(size_t workload, uint32_t key, OpKind kind, calls::Change change) const {
   Request request;
   request.is_by_name = true;
   request.operation.kind = kind;
-  request.operation.modification = modification;
+  calls::set_change(&request.operation, change);
   request.operation.key = cluster_.keys()[key_of(workload, key)];
   return request;
 }
@@ -196,7 +195,7 @@ void WorkloadClient::send(size_t workload, Request request, Call call,
     Write event;
     event.key = cluster_.key_index(request.operation.key);
     event.kind = request.operation.kind;
-    event.modification = request.operation.modification;
+    event.modification = calls::change_of(request.operation);
     event.invoked_us = call.began_us;
     call.write = request.write = cluster_.oracle().begin_write(std::move(event));
   }

@@ -33,7 +33,7 @@ class WorkloadClient {
   void think();
 
   /// Builds a request on one key of a workload.
-  Request on(size_t workload, uint32_t key, OpKind kind, Modification modification) const;
+  Request on(size_t workload, uint32_t key, OpKind kind, calls::Change change) const;
   /// Builds a request on the elements of a collection of the workload's type.
   Request on_elements(size_t workload, uint32_t key, calls::TypedCall call) const;
   /// Builds an LRANGE or ZRANGE of all elements.

@@ -81,7 +81,7 @@ TEST(Keyspaces, OtherKeysAreLeftAlone) {
 
 TEST(Keyspaces, ReadModifyWriteUsesTheResolvedValue) {
   SingleNode single(resolved_by("join"));
-  EXPECT_EQ(single.run(Node::modify(Modification::kAppend, 0, "!")).integer, 4);
+  EXPECT_EQ(single.run(Node::modify(StringCall::kAppend, 0, "!")).integer, 4);
   EXPECT_EQ(single.held(), Values{"a+b!"});
 }
 
@@ -90,19 +90,19 @@ TEST(Keyspaces, EqualValuesAreNoConflict) {
   const State a = put_state({stamp_ms_from(single.node.now, -5), 9}, "same");
   const State b = put_state({stamp_ms_from(single.node.now, -4), 8}, "same");
   single.node.ports.hold("k", merge(a, b));
-  EXPECT_EQ(single.run(Node::modify(Modification::kAppend, 0, "!")).integer, 5);
+  EXPECT_EQ(single.run(Node::modify(StringCall::kAppend, 0, "!")).integer, 5);
 }
 
 TEST(Keyspaces, UnresolvedSiblingsFailReadModifyWrite) {
   for (const std::string resolver : {"siblings", "one that is not loaded here"}) {
     SingleNode single(resolved_by(resolver));
     EXPECT_EQ(single.read().state.siblings.size(), 2U) << "the newest is what a GET shows";
-    const Outcome refused = single.run(Node::modify(Modification::kAppend, 0, "!"));
+    const Outcome refused = single.run(Node::modify(StringCall::kAppend, 0, "!"));
     EXPECT_EQ(refused.code, OutcomeCode::kConflict);
     EXPECT_EQ(refused.seen, 2);
-    EXPECT_EQ(single.run(Node::modify(Modification::kGetDelete)).code, OutcomeCode::kConflict);
+    EXPECT_EQ(single.run(Node::modify(StringCall::kGetDelete)).code, OutcomeCode::kConflict);
     EXPECT_EQ(single.held(), (Values{"a", "b"}));
-    EXPECT_EQ(single.run(Node::modify(Modification::kExpire)).code, OutcomeCode::kOk);
+    EXPECT_EQ(single.run(Node::modify(StringCall::kExpire)).code, OutcomeCode::kOk);
     EXPECT_EQ(single.run(Node::set("c")).code, OutcomeCode::kOk) << "an order to replace them";
     EXPECT_EQ(single.held(), Values{"c"});
   }
@@ -116,12 +116,12 @@ TEST(Keyspaces, AppliesTheDefaultTtl) {
   const auto held_expiry = [&] { return single.node.ports.held("k").siblings[0].expire_at_ms; };
   single.run(Node::set("c"));
   EXPECT_EQ(held_expiry(), expires_ms);
-  single.run(Node::modify(Modification::kPersist));
+  single.run(Node::modify(StringCall::kPersist));
   EXPECT_EQ(held_expiry(), 0U) << "PERSIST means it";
-  single.run(Node::modify(Modification::kAppend, 0, "!"));
+  single.run(Node::modify(StringCall::kAppend, 0, "!"));
   EXPECT_EQ(held_expiry(), 0U) << "it is the same value's life";
   single.run(Node::modify(Modification::kDelete));
-  single.run(Node::modify(Modification::kIncrement, 1));
+  single.run(Node::modify(StringCall::kIncrement, 1));
   EXPECT_EQ(held_expiry(), expires_ms) << "a new one";
   Operation own = Node::set("d");
   own.expire_at_ms = expires_ms + 5;

@@ -16,7 +16,7 @@ class LargeString : public ::testing::Test {
  protected:
   static constexpr int64_t kBytes = 5 << 20;
 
-  ClientToken append() { return node_.submit(Node::modify(Modification::kAppend, 0, "!")); }
+  ClientToken append() { return node_.submit(Node::modify(StringCall::kAppend, 0, "!")); }
 
   /// Runs the one job that the node has given to another thread.
   static void finish_job(Node& node) {
@@ -28,7 +28,7 @@ class LargeString : public ::testing::Test {
     node.pass_ms(5);
   }
   static ClientToken append_large(Node& node) {
-    return node.submit(Node::modify(Modification::kAppend, 0, std::string(kBytes, 'v')));
+    return node.submit(Node::modify(StringCall::kAppend, 0, std::string(kBytes, 'v')));
   }
 
   Node node_;
@@ -75,7 +75,7 @@ TEST_F(LargeString, ALeaderComputesAndEncodesItOnAnotherThreadInOrder) {
   unsplit.paging.chunk_bytes = kBytes;
   leader.shard().set_config(unsplit);
   const ClientToken first = append_large(leader);
-  const ClientToken second = leader.submit(Node::modify(Modification::kAppend, 0, "!"));
+  const ClientToken second = leader.submit(Node::modify(StringCall::kAppend, 0, "!"));
   leader.pass_ms(3000);
   finish_job(leader);
   EXPECT_FALSE(leader.replied(first));

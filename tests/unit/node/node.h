@@ -145,10 +145,9 @@ class Node {
   static Operation typed(const calls::TypedCall& call) {
     return calls::operation_for(key("k"), call);
   }
-  static Operation modify(Modification what, int64_t integer = 0, std::string_view value = {}) {
+  static Operation modify(calls::Change what, int64_t integer = 0, std::string_view value = {}) {
     Operation made = operation(OpKind::kModify, value);
-    made.modification = what;
-    made.operand = integer;
+    calls::set_change(&made, what, integer);
     return made;
   }
 

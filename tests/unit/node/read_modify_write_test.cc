@@ -12,7 +12,7 @@ namespace {
 using namespace node_test;
 
 Operation increment(int64_t by = 1) {
-  return Node::modify(Modification::kIncrement, by);
+  return Node::modify(StringCall::kIncrement, by);
 }
 
 Operation set_if_absent(std::string_view value) {
@@ -71,7 +71,7 @@ TEST(ReadModifyWrite, ExpiryKeepsEverySibling) {
   State both = put_state({stamp_ms_from(node.now, -9), 8}, "a");
   both = merge(both, register_state({stamp_ms_from(node.now, -5), 9}, "b"));
   node.ports.hold("k", both);
-  Operation expire = Node::modify(Modification::kExpire);
+  Operation expire = Node::modify(StringCall::kExpire);
   expire.expire_at_ms = node.now.cluster_ms + 60'000;
   EXPECT_EQ(node.outcome(node.submit(expire)).integer, 1);
   const State state = node.ports.held("k");
@@ -86,7 +86,7 @@ TEST(ReadModifyWrite, ExpiryStopsWhenNoTimestampsAreLeft) {
   Node node({1});
   constexpr Stamp kLast = UINT64_MAX;
   node.ports.hold("k", merge(put_state({kLast - 3, 8}, "a"), put_state({kLast - 2, 9}, "b")));
-  Operation expire = Node::modify(Modification::kExpire);
+  Operation expire = Node::modify(StringCall::kExpire);
   expire.expire_at_ms = node.now.cluster_ms + 60'000;
   EXPECT_EQ(node.outcome(node.submit(expire)).code, OutcomeCode::kStorageFailed);
   EXPECT_EQ(node.ports.held("k").highest_stamp(), kLast - 2);

@@ -354,7 +354,7 @@ TEST(SingleReplicaFallback, AllowsDeletesButNotReadModifyWrites) {
     node.shard().set_alive(peer, false, node.now);
   }
   node.submit(Node::set("5"));
-  const ClientToken token = node.submit(Node::modify(Modification::kIncrement, 3));
+  const ClientToken token = node.submit(Node::modify(StringCall::kIncrement, 3));
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoReplicas);
   const ClientToken removal = node.submit(Node::modify(Modification::kDelete));
   EXPECT_EQ(node.outcome(removal).code, OutcomeCode::kOk);

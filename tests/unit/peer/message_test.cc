@@ -36,12 +36,11 @@ State some_state() {
 Operation some_operation() {
   Operation operation;
   operation.kind = OpKind::kModify;
-  operation.modification = Modification::kSetRange;
+  operation.modification = Modification::kValueCommand;
   operation.flags = op_flag::kReturnOld | op_flag::kWantState;
   operation.key = record::make_key("passed on", kPartitions);
   operation.value = Value::copied("patch");
   operation.expire_at_ms = 99;
-  operation.operand = -7;
   operation.quorum = {1, 2, 3, 4, 5, true, 600};
   operation.context.covered.raise(8, 9);
   operation.context.covered.add_dot({10, 11});
@@ -251,7 +250,6 @@ TEST_F(MessageTest, ForwardRoundTrips) {
   EXPECT_EQ(operation.value, operation_.value);
   EXPECT_FALSE(operation.value.is_owned());
   EXPECT_EQ(operation.expire_at_ms, operation_.expire_at_ms);
-  EXPECT_EQ(operation.operand, operation_.operand);
   EXPECT_EQ(operation.quorum.r, 1);
   EXPECT_EQ(operation.quorum.w, 2);
   EXPECT_EQ(operation.quorum.dw, 3);

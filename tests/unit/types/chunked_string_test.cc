@@ -1,12 +1,12 @@
 // Compares chunked strings with ordinary ones, and merges them with concurrent writes.
 #include <gtest/gtest.h>
 
+#include <format>
 #include <random>
 #include <set>
 
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/string/bitfield.h"
 #include "tests/unit/types/redis_commands.h"
 
 namespace kindred::chunked_string_test {
@@ -28,13 +28,12 @@ class ChunkedStrings : public testing::Test {
     return key.run(operation, context);
   }
 
-  static Operation modify(Modification what, std::string_view value = {}, int64_t integer = 0) {
+  static Operation modify(calls::Change what, std::string_view value = {}, int64_t integer = 0) {
     Operation operation;
     operation.kind = what == Modification::kNone ? OpKind::kSet : OpKind::kModify;
-    operation.modification = what;
     operation.flags = op_flag::kWantEffects;
     operation.value = Value::copied(value);
-    operation.operand = integer;
+    calls::set_change(&operation, what, integer);
     return operation;
   }
   static Operation set(std::string_view value) { return modify(Modification::kNone, value); }
@@ -45,7 +44,7 @@ class ChunkedStrings : public testing::Test {
     return operation;
   }
   Operation expire(uint64_t after_ms) const {
-    Operation operation = modify(Modification::kExpire);
+    Operation operation = modify(StringCall::kExpire);
     operation.expire_at_ms = now_ms_ + after_ms;
     return operation;
   }
@@ -59,8 +58,9 @@ class ChunkedStrings : public testing::Test {
     const Sibling* found = winner(outcome.state, now_ms_);
     const Sibling shown = found == nullptr ? Sibling() : *found;
     return std::tuple(outcome.code, outcome.integer, outcome.applied, outcome.effects,
-                      outcome.has_value, std::string(outcome.value.bytes()), found != nullptr,
-                      shown.type, shown.expire_at_ms, std::string(shown.value.bytes()));
+                      outcome.events, outcome.has_value, std::string(outcome.value.bytes()),
+                      found != nullptr, shown.type, shown.expire_at_ms,
+                      std::string(shown.value.bytes()));
   }
 
   uint32_t below(uint32_t limit) { return static_cast<uint32_t>(random_() % limit); }
@@ -69,40 +69,51 @@ class ChunkedStrings : public testing::Test {
     std::ranges::generate(bytes, [this] { return static_cast<char>(random_()); });
     return bytes;
   }
-  std::string random_fields(bool writes) {
-    std::vector<BitfieldOp> fields(1 + below(3));
-    for (BitfieldOp& field : fields) {
-      field = {static_cast<BitfieldOp::Kind>(writes ? below(3) : 0),
-               static_cast<BitfieldOp::Overflow>(below(3)),
-               below(2) == 0,
-               static_cast<uint8_t>(1 + below(63)),
-               below(1650),
-               below(1000)};
+  redis_commands::Words random_fields(bool writes) {
+    constexpr const char* kKinds[] = {"GET", "SET", "INCRBY"};
+    constexpr const char* kOverflows[] = {"WRAP", "SAT", "FAIL"};
+    redis_commands::Words words = {writes ? "BITFIELD" : "BITFIELD_RO", "k"};
+    for (uint32_t left = 1 + below(3); left > 0; --left) {
+      const uint32_t kind = !writes ? 0 : left == 1 ? 1 : below(3);
+      words.insert(words.end(), {"OVERFLOW", kOverflows[below(3)], kKinds[kind],
+                                 std::format("{}{}", below(2) == 0 ? 'i' : 'u', 1 + below(63)),
+                                 std::to_string(below(1650))});
+      if (kind != 0) {
+        words.push_back(std::to_string(below(1000)));
+      }
     }
-    fields.front().kind = writes ? BitfieldOp::Kind::kSet : BitfieldOp::Kind::kGet;
-    return encode_bitfield(fields);
+    return words;
+  }
+  static Operation command(const redis_commands::Words& words) {
+    Operation operation = redis_commands::operation_of(words);
+    operation.flags |= op_flag::kWantEffects;
+    return operation;
   }
   Operation random_edit() {
-    const Operation edits[] = {modify(Modification::kAppend, random_bytes(12)),
-                               modify(Modification::kSetRange, random_bytes(12), below(210)),
-                               modify(Modification::kBitfield, random_fields(true)),
-                               modify(Modification::kSplitString)};
+    const Operation edits[] = {modify(StringCall::kAppend, random_bytes(12)),
+                               modify(StringCall::kSetRange, random_bytes(12), below(210)),
+                               command(random_fields(true)), modify(Modification::kSplitString)};
     return edits[below(std::size(edits))];
   }
   /// Returns a write that may run without a leader. `read` is what the client has seen.
   Operation random_plain_write(const State& read) {
     const Operation writes[] = {set(random_bytes(80)), put(read, random_bytes(80)),
                                 modify(Modification::kDelete), expire(below(30)),
-                                modify(Modification::kPersist)};
+                                modify(StringCall::kPersist)};
     return writes[below(std::size(writes))];
   }
   Operation random_other_write() {
-    Operation writes[] = {modify(Modification::kSet, random_bytes(80)),
-                          modify(Modification::kGetDelete), modify(Modification::kIncrement),
-                          expire(below(30))};
-    Operation& write = writes[below(std::size(writes))];
-    write.flags |= static_cast<OpFlags>(below(256));
-    return write;
+    constexpr const char* kConditions[] = {"NX", "XX", "GT", "LT"};
+    const std::string at_ms = std::to_string(now_ms_ + below(30));
+    Operation conditional_set = modify(Modification::kSet, random_bytes(80));
+    conditional_set.flags |= below(16);  // These bits are NX, XX, GET and KEEPTTL.
+    const Operation writes[] = {conditional_set,
+                                command({"GETDEL", "k"}),
+                                command({"INCR", "k"}),
+                                command({"PEXPIREAT", "k", at_ms, kConditions[below(4)]}),
+                                command({"GETEX", "k", "PXAT", at_ms}),
+                                command({"GETEX", "k", "PERSIST"})};
+    return writes[below(std::size(writes))];
   }
   Operation random_query() {
     const std::string first = std::to_string(int64_t{below(500)} - 200);
@@ -115,7 +126,7 @@ class ChunkedStrings : public testing::Test {
                                            {"BITCOUNT", "k", first, last, unit},
                                            {"BITPOS", "k", bit, first},
                                            {"BITPOS", "k", bit, first, last, unit},
-                                           {"+read-bitfield", random_fields(false)},
+                                           random_fields(false),
                                            {"OBJECT", "ENCODING", "k"},
                                            {"+contents"},
                                            {"PFCOUNT", "k"}};
@@ -202,10 +213,10 @@ TEST_F(ChunkedStrings, ASplitIsNotAWrite) {
 
 TEST_F(ChunkedStrings, WatchNoticesATtlThatWasAddedAndRemoved) {
   StagedKey key;
-  run(key, modify(Modification::kAppend, long_));
+  run(key, modify(StringCall::kAppend, long_));
   const uint64_t watched = key.fingerprint(now_ms_);
   run(key, expire(100));
-  run(key, modify(Modification::kPersist));
+  run(key, modify(StringCall::kPersist));
   EXPECT_NE(key.fingerprint(now_ms_), watched);
   now_ms_ += 200;
   EXPECT_EQ(value_of(key), long_);
@@ -225,19 +236,19 @@ TEST_F(ChunkedStrings, AFirstTtlSplitsOnlyAVeryLongString) {
 
 TEST_F(ChunkedStrings, AnOutdatedContextKeepsTheEditedString) {
   StagedKey key;
-  run(key, modify(Modification::kAppend, long_));
+  run(key, modify(StringCall::kAppend, long_));
   Operation remove = put(key.full_state(), "");
   remove.kind = OpKind::kRemove;
-  run(key, modify(Modification::kAppend, "!"));
+  run(key, modify(StringCall::kAppend, "!"));
   run(key, remove);
   EXPECT_EQ(value_of(key), long_ + "!");
 }
 
 TEST_F(ChunkedStrings, AReplicaWithoutTheHeaderCannotRemovePartOfTheString) {
   StagedKey key;
-  run(key, modify(Modification::kAppend, long_));
+  run(key, modify(StringCall::kAppend, long_));
   const StagedKey before = key;
-  run(key, modify(Modification::kSetRange, "!", 10));
+  run(key, modify(StringCall::kSetRange, "!", 10));
   StagedKey lagging(key.effect_since(before, 1).state);
   EXPECT_EQ(value_of(lagging), "nil");
   Operation remove = put(lagging.full_state(), "");
@@ -248,12 +259,12 @@ TEST_F(ChunkedStrings, AReplicaWithoutTheHeaderCannotRemovePartOfTheString) {
 
 TEST_F(ChunkedStrings, AreJoinedInAKeyspaceThatKeepsSiblings) {
   StagedKey key;
-  run(key, modify(Modification::kAppend, long_));
+  run(key, modify(StringCall::kAppend, long_));
   Keyspace siblings;
   siblings.resolver = kResolverSiblings;
   keyspace_ = &siblings;
   run(key, expire(100));
-  run(key, modify(Modification::kAppend, "!"));
+  run(key, modify(StringCall::kAppend, "!"));
   EXPECT_FALSE(key.is_large());
   EXPECT_EQ(value_of(key), long_ + "!");
 }

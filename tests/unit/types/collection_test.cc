@@ -171,7 +171,7 @@ TEST(Collection, RequiresASingleType) {
 TEST(Collection, HonoursANewExpiryTime) {
   KeyReplica copy(kActor);
   copy.state = with_elements(kTypeHash, 300);
-  copy.simple(Modification::kExpire, kNowMs + 1000);
+  copy.simple(StringCall::kExpire, kNowMs + 1000);
   const Collection collection(copy.state);
   EXPECT_FALSE(collection.has_passed_expiry(kNowMs));
   EXPECT_TRUE(collection.has_passed_expiry(kNowMs + 1000));

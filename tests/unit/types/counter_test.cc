@@ -11,7 +11,6 @@
 
 #include "replication/types/collections/difference.h"
 #include "replication/types/execution/staged_key.h"
-#include "replication/types/string/string_change.h"
 #include "tests/unit/types/redis_commands.h"
 
 namespace kindred::types {
@@ -38,9 +37,14 @@ struct CounterSites {
     last_stamp = std::max(last_stamp, outcome.dot.stamp);
     return outcome;
   }
-  Outcome change(size_t site, auto typed) {
+  Outcome change(size_t site, calls::Change what, int64_t integer = 1, std::string_view value = {},
+                 uint64_t ttl_ms = 0, OpFlags flags = 0) {
     Operation operation;
-    pack_change(std::move(typed), &operation);
+    operation.kind = OpKind::kModify;
+    operation.flags = flags;
+    operation.value = Value::copied(value);
+    operation.expire_at_ms = ttl_ms == 0 ? 0 : now_ms + ttl_ms;
+    calls::set_change(&operation, what, integer);
     return run(site, operation);
   }
   std::string ask(size_t site, const Words& words) {
@@ -49,18 +53,13 @@ struct CounterSites {
     return redis_commands::reply_text(run(site, operation));
   }
 
-  int64_t incr(size_t site, int64_t by) {
-    return change(site, string_change::Increment{by}).integer;
-  }
+  int64_t incr(size_t site, int64_t by) { return change(site, StringCall::kIncrement, by).integer; }
   void set(size_t site, const std::string& value, uint64_t ttl_ms = 0, bool if_absent = false) {
-    change(site,
-           string_change::ConditionalSet{
-               Value::copied(value), ttl_ms == 0 ? 0 : now_ms + ttl_ms, {.if_absent = if_absent}});
+    change(site, Modification::kSet, 0, value, ttl_ms, if_absent ? op_flag::kIfAbsent : 0);
   }
-  void del(size_t site) { change(site, string_change::Delete{}); }
+  void del(size_t site) { change(site, Modification::kDelete); }
   void expire(size_t site, uint64_t ttl_ms) {
-    ttl_ms == 0 ? change(site, string_change::Persist{})
-                : change(site, string_change::Expire{now_ms + ttl_ms});
+    change(site, ttl_ms == 0 ? StringCall::kPersist : StringCall::kExpire, 0, {}, ttl_ms);
   }
   /// Returns the string, or "nil", followed by the TTL if there is one.
   std::string get(size_t site) {
@@ -168,7 +167,7 @@ TEST_F(StringCounters, AValueThatIsNoNumberHidesIncrements) {
   set(kEast, "text");
   incr(kWest, 1);
   EXPECT_EQ(merged(), "text");
-  EXPECT_EQ(change(kWest, string_change::Increment{1}).code, OutcomeCode::kNotAnInteger);
+  EXPECT_EQ(change(kWest, StringCall::kIncrement, 1).code, OutcomeCode::kNotAnInteger);
 }
 
 TEST_F(StringCounters, EachWindowEndsAtItsOwnTime) {
@@ -229,18 +228,18 @@ TEST_F(StringCounters, AnIncrementTakesATtlThatArrivesInTime) {
 
 TEST_F(StringCounters, OverflowIsRefusedInASiteAndShownAfterAMerge) {
   incr(kEast, INT64_MAX);
-  EXPECT_EQ(change(kEast, string_change::Increment{1}).code, OutcomeCode::kOverflow);
+  EXPECT_EQ(change(kEast, StringCall::kIncrement, 1).code, OutcomeCode::kOverflow);
   incr(kWest, 2);
   EXPECT_EQ(merged(), "9223372036854775809");
-  EXPECT_EQ(change(kEast, string_change::Increment{1}).code, OutcomeCode::kNotAnInteger);
+  EXPECT_EQ(change(kEast, StringCall::kIncrement, 1).code, OutcomeCode::kNotAnInteger);
 }
 
 TEST_F(StringCounters, OneSiteRoundsLikeAnExactCounter) {
   CounterSites exact;
   exact.is_exact = true;
   for (const char* by : {"0.1", "5e3", "1e-17", "-0.3", "1e25", "0.7", "-1e25", "3.3"}) {
-    EXPECT_EQ(change(kEast, string_change::IncrementByFloat{by}).value,
-              exact.change(kEast, string_change::IncrementByFloat{by}).value);
+    EXPECT_EQ(change(kEast, StringCall::kIncrementByFloat, 0, by).value,
+              exact.change(kEast, StringCall::kIncrementByFloat, 0, by).value);
     EXPECT_EQ(get(kEast), exact.get(kEast));
   }
 }

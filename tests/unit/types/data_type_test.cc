@@ -6,6 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "replication/types/zset/sorted_set.h"
+#include "server/session/command_traits.h"
 #include "tests/unit/types/random_requests.h"
 
 // Checks the rules of the DataType interface for every type in the table, including new ones.
@@ -66,7 +67,7 @@ void run_with_filler(const commands::CommandSpec& spec, size_t count, std::strin
     const Outcome outcome = key.run(operation, staging_context(elements_test::kNowMs, kActor));
     EXPECT_EQ(outcome.applied, key.digest() != before.digest());
     if (outcome.code == OutcomeCode::kOk && !outcome.has_value) {
-      EXPECT_GT(outcome.value.size(), 0U);
+      EXPECT_TRUE(outcome.value.size() > 0 || session::is_increment(spec));
       EXPECT_FALSE(reply_text(outcome).starts_with("-ERR") && outcome.applied);
     }
   }

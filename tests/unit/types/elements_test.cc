@@ -79,7 +79,7 @@ TEST(Elements, ExpiryRemovesEarlierWrites) {
   KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
-  EXPECT_EQ(a.simple(Modification::kExpire, kNowMs + 100).integer, 1);
+  EXPECT_EQ(a.simple(StringCall::kExpire, kNowMs + 100).integer, 1);
   b.set({"g", "1"}, kNowMs + 50);   // Replica b has not seen the TTL.
   b.set({"h", "1"}, kNowMs + 150);  // This is written after the key expires.
   exchange(a, b);
@@ -90,7 +90,7 @@ TEST(Elements, ExpiryRemovesEarlierWrites) {
 TEST(Elements, WritesFromAFastClockStillExpire) {
   KeyReplica a(1);
   a.set({"f", "1"}, kNowMs + 500);
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   EXPECT_EQ(a.shown(kNowMs + 600), "");
 }
 
@@ -99,7 +99,7 @@ TEST(Elements, ExpiredElementsStayExpired) {
   KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   b.set({"g", "1"}, kNowMs + 50);
   a.set({"h", "1"}, kNowMs + 200);
   exchange(a, b);
@@ -109,7 +109,7 @@ TEST(Elements, ExpiredElementsStayExpired) {
 TEST(Elements, RemovingTheLastElementClearsTheTtl) {
   KeyReplica a(1);
   a.set({"f", "1"});
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   EXPECT_EQ(collection_of(a.state, kNowMs)->expire_at_ms, kNowMs + 100);
   EXPECT_EQ(a.run({"HDEL", "k", "f"}).effects, effect::kRemoved);
   // A leftover TTL would expire elements that an isolated replica adds.
@@ -123,9 +123,9 @@ TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
   KeyReplica quorum(1);
   KeyReplica part(2);
   quorum.set({"a", "1"});
-  quorum.simple(Modification::kExpire, kNowMs + 100);
+  quorum.simple(StringCall::kExpire, kNowMs + 100);
   exchange(quorum, part);
-  quorum.simple(Modification::kPersist);
+  quorum.simple(StringCall::kPersist);
   quorum.set({"b", "1"}, kNowMs + 10);
   EXPECT_EQ(part.call({"HSET", "k", "c", "1"}, kNowMs + 200, ReadCoverage::kPart), "1");
   EXPECT_EQ(part.shown(kNowMs + 200), "c=1");
@@ -138,7 +138,7 @@ TEST(Elements, ALeftoverTtlSparesNewElements) {
   KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
-  a.simple(Modification::kExpire, kNowMs + 1000);
+  a.simple(StringCall::kExpire, kNowMs + 1000);
   b.simple(Modification::kDelete);
   exchange(a, b);
   EXPECT_EQ(a.shown(), "");
@@ -151,11 +151,11 @@ TEST(Elements, ExpireOnARecreatedKeyRevivesNothing) {
   KeyReplica b(2);
   a.set({"old", "1"});
   exchange(a, b);
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   b.set({"new", "1"}, kNowMs + 150);
   exchange(a, b);
   EXPECT_EQ(a.shown(kNowMs + 200), "new=1");
-  EXPECT_EQ(a.simple(Modification::kExpire, kNowMs + 9000, kNowMs + 200).integer, 1);
+  EXPECT_EQ(a.simple(StringCall::kExpire, kNowMs + 9000, kNowMs + 200).integer, 1);
   EXPECT_EQ(a.shown(kNowMs + 300), "new=1");
   EXPECT_EQ(a.shown(kNowMs + 9000), "");
 }
@@ -164,7 +164,7 @@ TEST(Elements, WritesAfterExpiryAreVisible) {
   for (uint64_t late_ms = 0; late_ms < 3; ++late_ms) {
     KeyReplica a(1);
     a.set({"f", "1"});
-    a.simple(Modification::kExpire, kNowMs + 100);
+    a.simple(StringCall::kExpire, kNowMs + 100);
     EXPECT_EQ(a.set({"g", "1", "h", "2"}, kNowMs + 100 + late_ms), "2");
     EXPECT_EQ(a.shown(kNowMs + 100 + late_ms), "g=1 h=2");
   }
@@ -173,7 +173,7 @@ TEST(Elements, WritesAfterExpiryAreVisible) {
 TEST(Elements, ExpireOnAStringIgnoresDeadElements) {
   KeyReplica a(1);
   a.set({"f", "1"});
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   NewVersion version;
   version.dot = {stamp_at_ms(kNowMs + 200), 1};
   version.value = Value::copied("x");

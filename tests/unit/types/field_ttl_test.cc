@@ -239,7 +239,7 @@ TEST_F(FieldTtls, AnUnseenRenewalRestoresAFieldUnlessItWasDeleted) {
 TEST_F(FieldTtls, AKeyWhoseFieldsHaveExpiredIsRecreatedWithoutItsTtl) {
   Operation expire_key;
   expire_key.kind = OpKind::kModify;
-  expire_key.modification = Modification::kExpire;
+  calls::set_change(&expire_key, StringCall::kExpire);
   expire_key.expire_at_ms = kLateMs;
   run(east_, expire_key);
   expire(east_, kSoonMs);

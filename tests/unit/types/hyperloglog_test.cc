@@ -105,8 +105,8 @@ TEST(HyperLogLogs, AreShownAsStrings) {
   EXPECT_TRUE(HyperLogLog::is_payload(shown(copy)->value.bytes()));
   const auto size = static_cast<int64_t>(shown(copy)->value.size());
   Operation append;
-  append.modification = Modification::kAppend;
   append.value = Value::borrowed("!");
+  calls::set_change(&append, StringCall::kAppend);
   EXPECT_EQ(copy.run(append).integer, size + 1);
   EXPECT_FALSE(shown(copy));
   EXPECT_EQ(add(copy, {"y"}), "-INVALIDOBJ Corrupted HLL object detected");
@@ -145,7 +145,7 @@ TEST(HyperLogLogs, KeepWhatAnotherSideAddedBeforeAnExpiryWasSet) {
   add(a, {"x"});
   exchange(a, b);
   add(b, {"y"});
-  a.simple(Modification::kExpire, kNowMs + 60'000, kNowMs + 5);
+  a.simple(StringCall::kExpire, kNowMs + 60'000, kNowMs + 5);
   exchange(a, b);
   EXPECT_EQ(count(a), 2);
   EXPECT_EQ(shown(a)->expire_at_ms, kNowMs + 60'000);

@@ -48,9 +48,9 @@ class KeyReplica {
     words.insert(words.begin(), {"HSET", "k"});
     return call(words, now_ms);
   }
-  Outcome simple(Modification modification, uint64_t expire_at_ms = 0, uint64_t now_ms = kNowMs) {
+  Outcome simple(calls::Change change, uint64_t expire_at_ms = 0, uint64_t now_ms = kNowMs) {
     Operation operation;
-    operation.modification = modification;
+    calls::set_change(&operation, change);
     operation.expire_at_ms = expire_at_ms;
     return run(operation, now_ms);
   }

@@ -3,6 +3,7 @@
 #include <string_view>
 
 #include "replication/types/mutation.h"
+#include "tests/unit/types/redis_commands.h"
 
 namespace kindred::mutation_test {
 
@@ -46,19 +47,50 @@ inline State of_unknown_type() {
   return state;
 }
 
-inline Operation modification(Modification what, std::string_view value = {}, int64_t integer = 0) {
+inline Operation modification(calls::Change what, std::string_view value = {},
+                              int64_t integer = 0) {
   Operation operation;
   operation.kind = OpKind::kModify;
-  operation.modification = what;
   operation.value = Value::copied(value);
-  operation.operand = integer;
+  calls::set_change(&operation, what, integer);
   return operation;
 }
 
-inline types::Mutation run(const Operation& operation, const State& state,
-                           uint64_t value_bytes_max = 512ULL << 20) {
-  return types::mutate(operation, types::winner(state, kNowMs), kNowMs,
-                       types::MutationLimits{value_bytes_max});
+enum class Effect : uint8_t { kNothing, kWritten, kDeleted };
+
+/// What a write has done, and the version that clients see afterwards.
+struct Written {
+  Outcome outcome;
+  Effect effect = Effect::kNothing;
+  Value value = {};
+  uint64_t expire_at_ms = 0;
+  size_t versions = 0;  // The number of unexpired strings.
+
+  std::string reply() const { return redis_commands::reply_text(outcome); }
+};
+
+inline Written run(const Operation& operation, const State& state,
+                   uint64_t value_bytes_max = 512ULL << 20) {
+  types::StagingContext context = redis_commands::staging_context(kNowMs, /*actor=*/9);
+  context.limits.value_bytes_max = value_bytes_max;
+  types::StagedKey key(state);
+  Written written{key.run(operation, context)};
+  const Sibling* shown = types::winner(key.head(), kNowMs);
+  if (!written.outcome.dot.is_zero()) {
+    written.effect = shown != nullptr ? Effect::kWritten : Effect::kDeleted;
+  }
+  if (shown != nullptr) {
+    written.value = shown->value;
+    written.expire_at_ms = shown->expire_at_ms;
+  }
+  written.versions = living_strings(key.head(), kNowMs);
+  return written;
+}
+
+/// Runs a Redis command.
+inline Written call(const redis_commands::Words& words, const State& state,
+                    uint64_t value_bytes_max = 512ULL << 20) {
+  return run(redis_commands::operation_of(words), state, value_bytes_max);
 }
 
 }  // namespace kindred::mutation_test

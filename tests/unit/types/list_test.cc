@@ -125,7 +125,7 @@ TEST(List, ExpiredElementsDoNotCountTowardsTheByteLimit) {
   const Words push = {"RPUSH", "k", std::string(60, 'x')};
   EXPECT_EQ(a.call(push), "1");
   EXPECT_EQ(a.call(push), failure_text(OutcomeCode::kTooLong));
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   EXPECT_EQ(a.call(push, kNowMs + 1000, ReadCoverage::kPart), "1");
 }
 
@@ -223,7 +223,7 @@ TEST(List, TrimmingLeavesAPartOrNothing) {
 TEST(List, AnEmptiedListLosesItsTtl) {
   ListReplica a(1);
   a.rpush({"a"});
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   a.call({"LPOP", "k"});
   a.rpush({"b"});
   EXPECT_EQ(a.in_order(kNowMs + 1000), "b");

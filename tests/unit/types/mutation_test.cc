@@ -4,9 +4,7 @@
 
 #include <optional>
 #include <string>
-#include <tuple>
 
-#include "replication/types/string/string_change.h"
 #include "tests/unit/types/keys.h"
 
 namespace kindred {
@@ -16,7 +14,6 @@ using namespace types;
 namespace {
 
 using namespace mutation_test;
-using Effect = Mutation::Effect;
 
 Operation with_flags(Operation operation, unsigned flags) {
   operation.flags = static_cast<OpFlags>(flags);
@@ -45,23 +42,23 @@ TEST(Set, IfAbsentAndIfPresent) {
       {op_flag::kIfPresent, expired("o"), false}, {op_flag::kIfPresent, siblings(), true},
   };
   for (const Case& one : cases) {
-    const Mutation result =
+    const Written result =
         run(with_flags(modification(Modification::kSet, "new"), one.flags), one.before);
     EXPECT_EQ(result.outcome.applied, one.applied);
-    EXPECT_EQ(result.effect, one.applied ? Effect::kRegister : Effect::kNothing);
+    EXPECT_EQ(result.effect, one.applied ? Effect::kWritten : Effect::kNothing);
     EXPECT_FALSE(result.outcome.has_value);
   }
 }
 
 TEST(Set, ReturnsTheOldValueAlsoIfItIsRefused) {
   const unsigned refused = op_flag::kIfAbsent | op_flag::kReturnOld;
-  Mutation result = run(with_flags(modification(Modification::kSet, "new"), refused), live("old"));
+  Written result = run(with_flags(modification(Modification::kSet, "new"), refused), live("old"));
   EXPECT_EQ(result.effect, Effect::kNothing);
   EXPECT_EQ(result.outcome.value.bytes(), "old");
   EXPECT_TRUE(result.outcome.has_value);
   EXPECT_TRUE(result.outcome.value.is_owned());
   result = run(with_flags(modification(Modification::kSet, "new"), refused), missing());
-  EXPECT_EQ(result.effect, Effect::kRegister);
+  EXPECT_EQ(result.effect, Effect::kWritten);
   EXPECT_FALSE(result.outcome.has_value);
   result =
       run(with_flags(modification(Modification::kSet, "new"), op_flag::kReturnOld), siblings());
@@ -82,8 +79,8 @@ TEST(Set, KeepsOrReplacesTheExpiry) {
 TEST(Set, WithAPastExpiryDeletes) {
   Operation past = with_flags(modification(Modification::kSet, "new"), op_flag::kReturnOld);
   past.expire_at_ms = kNowMs;
-  Mutation result = run(past, live("old"));
-  EXPECT_EQ(result.effect, Effect::kDelete);
+  Written result = run(past, live("old"));
+  EXPECT_EQ(result.effect, Effect::kDeleted);
   EXPECT_TRUE(result.outcome.applied);
   EXPECT_EQ(result.outcome.value.bytes(), "old");
   result = run(past, missing());
@@ -93,7 +90,7 @@ TEST(Set, WithAPastExpiryDeletes) {
 
 TEST(Set, ReplacesAnyTypeUnlessItsValueIsAskedFor) {
   EXPECT_EQ(run(modification(Modification::kSet, "new"), of_unknown_type()).effect,
-            Effect::kRegister);
+            Effect::kWritten);
   EXPECT_EQ(run(with_flags(modification(Modification::kSet, "new"), op_flag::kReturnOld),
                 of_unknown_type())
                 .outcome.code,
@@ -102,14 +99,14 @@ TEST(Set, ReplacesAnyTypeUnlessItsValueIsAskedFor) {
 
 TEST(Delete, CountsWhatWasAlive) {
   for (const State& gone : {missing(), expired("x")}) {
-    const Mutation result = run(modification(Modification::kDelete), gone);
+    const Written result = run(modification(Modification::kDelete), gone);
     EXPECT_EQ(result.effect, Effect::kNothing);
     EXPECT_EQ(result.outcome.integer, 0);
     EXPECT_FALSE(result.outcome.applied);
   }
   for (const State& held : {live("x"), siblings(), of_unknown_type()}) {
-    const Mutation result = run(modification(Modification::kDelete), held);
-    EXPECT_EQ(result.effect, Effect::kDelete);
+    const Written result = run(modification(Modification::kDelete), held);
+    EXPECT_EQ(result.effect, Effect::kDeleted);
     EXPECT_EQ(result.outcome.integer, 1);
     EXPECT_TRUE(result.outcome.applied);
     EXPECT_FALSE(result.outcome.has_value);
@@ -117,68 +114,66 @@ TEST(Delete, CountsWhatWasAlive) {
 }
 
 TEST(GetDelete, ReturnsTheWinner) {
-  EXPECT_FALSE(run(modification(Modification::kGetDelete), missing()).outcome.has_value);
-  const Mutation result = run(modification(Modification::kGetDelete), siblings());
-  EXPECT_EQ(result.effect, Effect::kDelete);
+  EXPECT_FALSE(run(modification(StringCall::kGetDelete), missing()).outcome.has_value);
+  const Written result = run(modification(StringCall::kGetDelete), siblings());
+  EXPECT_EQ(result.effect, Effect::kDeleted);
   EXPECT_EQ(result.outcome.value.bytes(), "9");
-  EXPECT_EQ(run(modification(Modification::kGetDelete), of_unknown_type()).outcome.code,
+  EXPECT_EQ(run(modification(StringCall::kGetDelete), of_unknown_type()).outcome.code,
             OutcomeCode::kWrongType);
 }
 
 TEST(Append, JoinsAndKeepsTheExpiry) {
-  const Mutation result = run(modification(Modification::kAppend, "!"), live("hey", kExpiresMs));
-  EXPECT_EQ(result.effect, Effect::kRegister);
+  const Written result = run(modification(StringCall::kAppend, "!"), live("hey", kExpiresMs));
+  EXPECT_EQ(result.effect, Effect::kWritten);
   EXPECT_EQ(result.value.bytes(), "hey!");
   EXPECT_EQ(result.outcome.integer, 4);
   EXPECT_EQ(result.expire_at_ms, kExpiresMs);
-  EXPECT_EQ(run(modification(Modification::kAppend, "!"), missing()).value.bytes(), "!");
-  EXPECT_EQ(run(modification(Modification::kAppend, "!"), expired("x")).value.bytes(), "!");
-  EXPECT_EQ(run(modification(Modification::kAppend, "!"), siblings()).value.bytes(), "9!");
+  EXPECT_EQ(run(modification(StringCall::kAppend, "!"), missing()).value.bytes(), "!");
+  EXPECT_EQ(run(modification(StringCall::kAppend, "!"), expired("x")).value.bytes(), "!");
+  EXPECT_EQ(run(modification(StringCall::kAppend, "!"), siblings()).value.bytes(), "9!");
 }
 
 TEST(Append, StopsAtTheLimit) {
-  EXPECT_EQ(run(modification(Modification::kAppend, "cd"), live("ab"), 4).outcome.integer, 4);
-  EXPECT_EQ(run(modification(Modification::kAppend, "cd"), live("ab"), 3).outcome.code,
+  EXPECT_EQ(run(modification(StringCall::kAppend, "cd"), live("ab"), 4).outcome.integer, 4);
+  EXPECT_EQ(run(modification(StringCall::kAppend, "cd"), live("ab"), 3).outcome.code,
             OutcomeCode::kTooLong);
 }
 
 TEST(SetRange, PatchesAndPads) {
-  Mutation result = run(modification(Modification::kSetRange, "XY", 1), live("hello", kExpiresMs));
+  Written result = run(modification(StringCall::kSetRange, "XY", 1), live("hello", kExpiresMs));
   EXPECT_EQ(result.value.bytes(), "hXYlo");
   EXPECT_EQ(result.outcome.integer, 5);
   EXPECT_EQ(result.expire_at_ms, kExpiresMs);
-  result = run(modification(Modification::kSetRange, "z", 7), live("hXYlo"));
+  result = run(modification(StringCall::kSetRange, "z", 7), live("hXYlo"));
   EXPECT_EQ(result.value.bytes(), std::string_view("hXYlo\0\0z", 8));
   EXPECT_EQ(result.outcome.integer, 8);
-  result = run(modification(Modification::kSetRange, "ab", 2), missing());
+  result = run(modification(StringCall::kSetRange, "ab", 2), missing());
   EXPECT_EQ(result.value.bytes(), std::string_view("\0\0ab", 4));
-  EXPECT_EQ(run(modification(Modification::kSetRange, "0", 1), siblings()).value.bytes(), "90");
+  EXPECT_EQ(run(modification(StringCall::kSetRange, "0", 1), siblings()).value.bytes(), "90");
 }
 
 TEST(SetRange, AnEmptyValueWritesNothing) {
-  Mutation result = run(modification(Modification::kSetRange, "", 10), live("hello"));
+  Written result = run(modification(StringCall::kSetRange, "", 10), live("hello"));
   EXPECT_EQ(result.effect, Effect::kNothing);
   EXPECT_EQ(result.outcome.integer, 5);
-  result = run(modification(Modification::kSetRange, "", 5), missing());
+  result = run(modification(StringCall::kSetRange, "", 5), missing());
   EXPECT_EQ(result.effect, Effect::kNothing);
   EXPECT_EQ(result.outcome.integer, 0);
-  EXPECT_EQ(run(modification(Modification::kSetRange, "", 536870912), live("x")).outcome.code,
+  EXPECT_EQ(run(modification(StringCall::kSetRange, "", 536870912), live("x")).outcome.code,
             OutcomeCode::kOk);
 }
 
 TEST(SetRange, RefusesBadOffsets) {
-  EXPECT_EQ(run(modification(Modification::kSetRange, "a", -1), live("x")).outcome.code,
-            OutcomeCode::kBadOffset);
-  EXPECT_EQ(run(modification(Modification::kSetRange, "", -1), missing()).outcome.code,
-            OutcomeCode::kBadOffset);
-  EXPECT_EQ(run(modification(Modification::kSetRange, "ab", 536870911), live("x")).outcome.code,
+  EXPECT_EQ(call({"SETRANGE", "k", "-1", "a"}, live("x")).reply(), "-ERR offset is out of range");
+  EXPECT_EQ(call({"SETRANGE", "k", "-1", ""}, missing()).reply(), "-ERR offset is out of range");
+  EXPECT_EQ(run(modification(StringCall::kSetRange, "ab", 536870911), live("x")).outcome.code,
             OutcomeCode::kTooLong);
-  EXPECT_EQ(run(modification(Modification::kSetRange, "a", INT64_MAX), missing()).outcome.code,
+  EXPECT_EQ(run(modification(StringCall::kSetRange, "a", INT64_MAX), missing()).outcome.code,
             OutcomeCode::kTooLong);
 }
 
 struct ExpireCase {
-  unsigned flags;
+  redis_commands::Words options;
   uint64_t before_ms;  // The previous expiry time, or 0 for none.
   uint64_t wanted_ms;
   bool applied;
@@ -188,127 +183,87 @@ TEST(Expire, HonoursItsConditions) {
   const uint64_t sooner = kExpiresMs - 50'000;
   const uint64_t later = kExpiresMs + 100'000;
   const ExpireCase cases[] = {
-      {0, 0, later, true},
-      {0, kExpiresMs, sooner, true},
-      {op_flag::kExpireIfLater, 0, later, false},
-      {op_flag::kExpireIfEarlier, 0, later, true},
-      {op_flag::kExpireIfNone, 0, later, true},
-      {op_flag::kExpireIfAny, 0, later, false},
-      {op_flag::kExpireIfLater, kExpiresMs, sooner, false},
-      {op_flag::kExpireIfLater, kExpiresMs, kExpiresMs, false},
-      {op_flag::kExpireIfLater, kExpiresMs, later, true},
-      {op_flag::kExpireIfEarlier, kExpiresMs, sooner, true},
-      {op_flag::kExpireIfEarlier, kExpiresMs, kExpiresMs, false},
-      {op_flag::kExpireIfEarlier, kExpiresMs, later, false},
-      {op_flag::kExpireIfNone, kExpiresMs, later, false},
-      {op_flag::kExpireIfAny, kExpiresMs, sooner, true},
-      {op_flag::kExpireIfLater | op_flag::kExpireIfAny, 0, later, false},
+      {{}, 0, later, true},
+      {{}, kExpiresMs, sooner, true},
+      {{"GT"}, 0, later, false},
+      {{"LT"}, 0, later, true},
+      {{"NX"}, 0, later, true},
+      {{"XX"}, 0, later, false},
+      {{"GT"}, kExpiresMs, sooner, false},
+      {{"GT"}, kExpiresMs, kExpiresMs, false},
+      {{"GT"}, kExpiresMs, later, true},
+      {{"LT"}, kExpiresMs, sooner, true},
+      {{"LT"}, kExpiresMs, kExpiresMs, false},
+      {{"LT"}, kExpiresMs, later, false},
+      {{"NX"}, kExpiresMs, later, false},
+      {{"XX"}, kExpiresMs, sooner, true},
+      {{"GT", "XX"}, 0, later, false},
   };
   for (const ExpireCase& one : cases) {
-    Operation expire = with_flags(modification(Modification::kExpire), one.flags);
-    expire.expire_at_ms = one.wanted_ms;
-    const Mutation result = run(expire, live("v", one.before_ms));
-    EXPECT_EQ(result.outcome.applied, one.applied) << "flags " << one.flags;
-    EXPECT_EQ(result.outcome.integer, one.applied ? 1 : 0);
-    EXPECT_EQ(result.effect, one.applied ? Effect::kKeepSiblings : Effect::kNothing);
-    if (one.applied) {
-      EXPECT_EQ(result.expire_at_ms, one.wanted_ms);
-    }
+    redis_commands::Words words = {"PEXPIREAT", "k", std::to_string(one.wanted_ms)};
+    words.insert(words.end(), one.options.begin(), one.options.end());
+    const Written result = call(words, live("v", one.before_ms));
+    EXPECT_EQ(result.reply(), one.applied ? "1" : "0") << testing::PrintToString(words);
+    EXPECT_EQ(result.effect, one.applied ? Effect::kWritten : Effect::kNothing);
+    EXPECT_EQ(result.expire_at_ms, one.applied ? one.wanted_ms : one.before_ms);
   }
 }
 
 TEST(Expire, InThePastDeletesIfItsConditionHolds) {
-  Operation past = modification(Modification::kExpire);
-  past.expire_at_ms = 1;
-  EXPECT_EQ(run(past, live("v")).effect, Effect::kDelete);
-  EXPECT_EQ(run(past, live("v")).outcome.integer, 1);
-  EXPECT_EQ(run(with_flags(past, op_flag::kExpireIfLater), live("v", kExpiresMs)).effect,
-            Effect::kNothing);
-  EXPECT_EQ(run(with_flags(past, op_flag::kExpireIfEarlier), live("v", kExpiresMs)).effect,
-            Effect::kDelete);
+  EXPECT_EQ(call({"PEXPIREAT", "k", "1"}, live("v")).effect, Effect::kDeleted);
+  EXPECT_EQ(call({"PEXPIREAT", "k", "-1"}, live("v")).reply(), "1");
+  EXPECT_EQ(call({"PEXPIREAT", "k", "1", "GT"}, live("v", kExpiresMs)).effect, Effect::kNothing);
+  EXPECT_EQ(call({"PEXPIREAT", "k", "1", "LT"}, live("v", kExpiresMs)).effect, Effect::kDeleted);
 }
 
 TEST(Expire, KeepsSiblingsAndIgnoresMissingKeys) {
-  Operation expire = modification(Modification::kExpire);
-  expire.expire_at_ms = kExpiresMs;
-  EXPECT_EQ(run(expire, siblings()).effect, Effect::kKeepSiblings);
-  EXPECT_EQ(run(expire, of_unknown_type()).effect, Effect::kKeepSiblings);
+  const std::string at_ms = std::to_string(kExpiresMs);
+  EXPECT_EQ(call({"PEXPIREAT", "k", at_ms}, siblings()).versions, 2U);
+  EXPECT_EQ(call({"PEXPIREAT", "k", at_ms}, siblings()).expire_at_ms, kExpiresMs);
+  EXPECT_EQ(call({"PEXPIREAT", "k", at_ms}, of_unknown_type()).effect, Effect::kWritten);
   for (const State& gone : {missing(), expired("x")}) {
-    EXPECT_EQ(run(expire, gone).effect, Effect::kNothing);
-    EXPECT_EQ(run(expire, gone).outcome.integer, 0);
+    EXPECT_EQ(call({"PEXPIREAT", "k", at_ms}, gone).effect, Effect::kNothing);
+    EXPECT_EQ(call({"PEXPIREAT", "k", at_ms}, gone).reply(), "0");
   }
-  expire.flags = op_flag::kReturnOld;  // GETEX
-  EXPECT_EQ(run(expire, live("v")).outcome.value.bytes(), "v");
-  EXPECT_FALSE(run(expire, missing()).outcome.has_value);
-  EXPECT_EQ(run(expire, of_unknown_type()).outcome.code, OutcomeCode::kWrongType);
+  const redis_commands::Words getex = {"GETEX", "k", "PXAT", at_ms};
+  EXPECT_EQ(call(getex, live("v")).outcome.value.bytes(), "v");
+  EXPECT_EQ(call(getex, missing()).reply(), "nil");
+  EXPECT_EQ(call(getex, of_unknown_type()).outcome.code, OutcomeCode::kWrongType);
+}
+
+TEST(Expire, CountsFromTheTimeOfTheClientsNode) {
+  const Command commands[] = {
+      {.name = "pexpire", .args = {"pexpire", "k", "1000"}, .sent_ms = kNowMs - 300},
+      {.name = "getex", .args = {"getex", "k", "ex", "1"}, .sent_ms = kNowMs - 300}};
+  for (const Command& command : commands) {
+    std::string bytes;
+    encode_command(command, &bytes);
+    EXPECT_EQ(run(modification(Modification::kValueCommand, bytes), live("v")).expire_at_ms,
+              kNowMs + 700);
+  }
 }
 
 TEST(Persist, TakesTheExpiryAway) {
-  const Mutation result = run(modification(Modification::kPersist), live("v", kExpiresMs));
-  EXPECT_EQ(result.effect, Effect::kKeepSiblings);
+  const Written result = call({"PERSIST", "k"}, live("v", kExpiresMs));
+  EXPECT_EQ(result.value.bytes(), "v");
   EXPECT_EQ(result.expire_at_ms, 0U);
-  EXPECT_EQ(result.outcome.integer, 1);
-  EXPECT_EQ(run(modification(Modification::kPersist), live("v")).effect, Effect::kNothing);
-  EXPECT_EQ(run(modification(Modification::kPersist), missing()).outcome.integer, 0);
+  EXPECT_EQ(result.reply(), "1");
+  EXPECT_EQ(call({"PERSIST", "k"}, live("v")).effect, Effect::kNothing);
+  EXPECT_EQ(call({"PERSIST", "k"}, missing()).reply(), "0");
 }
 
 TEST(OtherTypes, AreNotReadAsStrings) {
-  for (Modification what : {Modification::kAppend, Modification::kSetRange,
-                            Modification::kIncrement, Modification::kIncrementByFloat}) {
+  for (StringCall what : {StringCall::kAppend, StringCall::kSetRange, StringCall::kIncrement,
+                          StringCall::kIncrementByFloat}) {
     EXPECT_EQ(run(modification(what, "1", 1), of_unknown_type()).outcome.code,
               OutcomeCode::kWrongType);
   }
 }
 
-auto fields_of(const Operation& operation) {
-  return std::tuple(operation.kind, operation.modification, operation.flags,
-                    operation.value.bytes(), operation.expire_at_ms, operation.operand);
-}
-
-// Nodes of other versions read these fields, so their layout must not change.
-TEST(StringChange, HasAStableWireLayout) {
-  using namespace string_change;
-  using What = Modification;
-  const auto check = [](const auto& change, What what, unsigned flags, std::string_view value,
-                        uint64_t expire_at_ms, int64_t integer) {
-    Operation packed;
-    pack_change(change, &packed);
-    EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<OpFlags>(flags),
-                                            value, expire_at_ms, integer));
-  };
-  const Value value = Value::borrowed("v");
-  check(ConditionalSet{value, 7, {.if_absent = true}}, What::kSet, op_flag::kIfAbsent, "v", 7, 0);
-  check(ConditionalSet{value, 0, {.if_present = true}}, What::kSet, op_flag::kIfPresent, "v", 0, 0);
-  check(ConditionalSet{value, 0, {.returns_old = true}}, What::kSet, op_flag::kReturnOld, "v", 0,
-        0);
-  check(ConditionalSet{value, 0, {.keeps_expiry = true}}, What::kSet, op_flag::kKeepExpiry, "v", 0,
-        0);
-  check(Delete{}, What::kDelete, 0, "", 0, 0);
-  check(Delete{.returns_old = true}, What::kGetDelete, 0, "", 0, 0);
-  check(Append{"tail"}, What::kAppend, 0, "tail", 0, 0);
-  check(SetRange{3, "patch"}, What::kSetRange, 0, "patch", 0, 3);
-  check(Increment{-5}, What::kIncrement, 0, "", 0, -5);
-  check(IncrementByFloat{"1.5"}, What::kIncrementByFloat, 0, "1.5", 0, 0);
-  check(Expire{9, {.if_none = true}}, What::kExpire, op_flag::kExpireIfNone, "", 9, 0);
-  check(Expire{9, {.if_any = true}}, What::kExpire, op_flag::kExpireIfAny, "", 9, 0);
-  check(Expire{9, {.if_later = true}}, What::kExpire, op_flag::kExpireIfLater, "", 9, 0);
-  check(Expire{9, {.if_earlier = true}}, What::kExpire, op_flag::kExpireIfEarlier, "", 9, 0);
-  check(Expire{.at_ms = 9, .returns_old = true}, What::kExpire, op_flag::kReturnOld, "", 9, 0);
-  check(Persist{}, What::kPersist, 0, "", 0, 0);
-  check(Persist{.returns_old = true}, What::kPersist, op_flag::kReturnOld, "", 0, 0);
-  check(EditBits{"ops"}, What::kBitfield, 0, "ops", 0, 0);
-}
-
-TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
-  Operation operation;
-  operation.flags = op_flag::kWantEffects;
-  pack_change(string_change::Persist{.returns_old = true}, &operation);
-  EXPECT_EQ(operation.flags, op_flag::kWantEffects | op_flag::kReturnOld);
-}
-
-TEST(StringChange, OtherRequestsAreNotStringChanges) {
-  for (const Modification what : {Modification::kNone, Modification::kProcedure,
-                                  Modification::kCommand, Modification::kMigrate}) {
+TEST(StagedKey, RefusesRequestsThatItCannotRun) {
+  for (const Modification what :
+       {Modification::kNone, Modification::kProcedure, Modification::kCommand,
+        Modification::kValueCommand, Modification::kMigrate}) {
     EXPECT_EQ(run(modification(what), live("v")).outcome.code, OutcomeCode::kStorageFailed);
   }
 }

@@ -7,7 +7,6 @@ namespace kindred {
 namespace {
 
 using namespace mutation_test;
-using Effect = types::Mutation::Effect;
 
 struct FloatCase {
   const char* before;
@@ -39,18 +38,17 @@ TEST(IncrementByFloat, WritesNumbersAsRedisDoes) {
        "9620606179267611627097410650567187386105690089424915104006144"},
   };
   for (const FloatCase& one : cases) {
-    const types::Mutation result =
-        run(modification(Modification::kIncrementByFloat, one.by), live(one.before, kExpiresMs));
-    EXPECT_EQ(result.effect, Effect::kRegister) << one.before;
+    const Written result =
+        run(modification(StringCall::kIncrementByFloat, one.by), live(one.before, kExpiresMs));
+    EXPECT_EQ(result.effect, Effect::kWritten) << one.before;
     EXPECT_EQ(result.value.bytes(), one.after) << one.before << " + " << one.by;
     EXPECT_EQ(result.outcome.value.bytes(), result.value.bytes());
     EXPECT_TRUE(result.outcome.has_value);
     EXPECT_EQ(result.expire_at_ms, kExpiresMs);
   }
-  EXPECT_EQ(run(modification(Modification::kIncrementByFloat, "2.50"), missing()).value.bytes(),
+  EXPECT_EQ(run(modification(StringCall::kIncrementByFloat, "2.50"), missing()).value.bytes(),
             "2.5");
-  EXPECT_EQ(run(modification(Modification::kIncrementByFloat, "1"), expired("8")).value.bytes(),
-            "1");
+  EXPECT_EQ(run(modification(StringCall::kIncrementByFloat, "1"), expired("8")).value.bytes(), "1");
 }
 
 TEST(IncrementByFloat, RefusesWhatRedisRefuses) {
@@ -58,15 +56,15 @@ TEST(IncrementByFloat, RefusesWhatRedisRefuses) {
                                  {"1", "", ""},    {"1", "nan", ""},    {"1", "1e5000", ""},
                                  {"abc", "1", ""}, {"1", "1e-5000", ""}};
   for (const FloatCase& one : no_floats) {
-    const types::Mutation result =
-        run(modification(Modification::kIncrementByFloat, one.by), live(one.before));
+    const Written result =
+        run(modification(StringCall::kIncrementByFloat, one.by), live(one.before));
     EXPECT_EQ(result.outcome.code, OutcomeCode::kNotAFloat) << one.before << " + " << one.by;
     EXPECT_EQ(result.effect, Effect::kNothing);
   }
   const FloatCase too_large[] = {{"1", "inf", ""}, {"-inf", "1", ""}, {"1e4932", "1e4932", ""}};
   for (const FloatCase& one : too_large) {
     EXPECT_EQ(
-        run(modification(Modification::kIncrementByFloat, one.by), live(one.before)).outcome.code,
+        run(modification(StringCall::kIncrementByFloat, one.by), live(one.before)).outcome.code,
         OutcomeCode::kNanOrInfinity)
         << one.before << " + " << one.by;
   }
@@ -74,7 +72,7 @@ TEST(IncrementByFloat, RefusesWhatRedisRefuses) {
 
 TEST(IncrementByFloat, RefusesBytesBehindAZero) {
   const std::string_view text("1\0002", 3);
-  EXPECT_EQ(run(modification(Modification::kIncrementByFloat, "1"), live(text)).outcome.code,
+  EXPECT_EQ(run(modification(StringCall::kIncrementByFloat, "1"), live(text)).outcome.code,
             OutcomeCode::kNotAFloat);
 }
 
@@ -90,32 +88,32 @@ TEST(Increment, AddsToDecimalIntegers) {
                         {"-9223372036854775808", 1, -9223372036854775807},
                         {"9223372036854775806", 1, 9223372036854775807}};
   for (const Case& one : cases) {
-    const types::Mutation result =
-        run(modification(Modification::kIncrement, "", one.by), live(one.before, kExpiresMs));
-    EXPECT_EQ(result.effect, Effect::kRegister);
+    const Written result =
+        run(modification(StringCall::kIncrement, "", one.by), live(one.before, kExpiresMs));
+    EXPECT_EQ(result.effect, Effect::kWritten);
     EXPECT_EQ(result.outcome.integer, one.after);
     EXPECT_EQ(result.value.bytes(), std::to_string(one.after));
     EXPECT_EQ(result.expire_at_ms, kExpiresMs) << "the time to live stays";
   }
-  EXPECT_EQ(run(modification(Modification::kIncrement, "", 3), missing()).outcome.integer, 3);
-  EXPECT_EQ(run(modification(Modification::kIncrement, "", 3), expired("7")).outcome.integer, 3);
-  EXPECT_EQ(run(modification(Modification::kIncrement, "", 3), expired("7")).expire_at_ms, 0U);
-  EXPECT_EQ(run(modification(Modification::kIncrement, "", 1), siblings()).outcome.integer, 10);
+  EXPECT_EQ(run(modification(StringCall::kIncrement, "", 3), missing()).outcome.integer, 3);
+  EXPECT_EQ(run(modification(StringCall::kIncrement, "", 3), expired("7")).outcome.integer, 3);
+  EXPECT_EQ(run(modification(StringCall::kIncrement, "", 3), expired("7")).expire_at_ms, 0U);
+  EXPECT_EQ(run(modification(StringCall::kIncrement, "", 1), siblings()).outcome.integer, 10);
 }
 
 TEST(Increment, RefusesWhatRedisRefuses) {
   for (const char* before : {"-0", "00", "01", "+1", " 1", "1 ", "", "9223372036854775808",
                              "-9223372036854775809", "1.0", "abc", "0x1", "-"}) {
-    const types::Mutation result = run(modification(Modification::kIncrement, "", 1), live(before));
+    const Written result = run(modification(StringCall::kIncrement, "", 1), live(before));
     EXPECT_EQ(result.outcome.code, OutcomeCode::kNotAnInteger) << "'" << before << "'";
     EXPECT_EQ(result.effect, Effect::kNothing);
   }
   EXPECT_EQ(
-      run(modification(Modification::kIncrement, "", 1), live("9223372036854775807")).outcome.code,
+      run(modification(StringCall::kIncrement, "", 1), live("9223372036854775807")).outcome.code,
       OutcomeCode::kOverflow);
-  EXPECT_EQ(run(modification(Modification::kIncrement, "", -1), live("-9223372036854775808"))
-                .outcome.code,
-            OutcomeCode::kOverflow);
+  EXPECT_EQ(
+      run(modification(StringCall::kIncrement, "", -1), live("-9223372036854775808")).outcome.code,
+      OutcomeCode::kOverflow);
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ Outcome with_every_field() {
   outcome.unmet = QuorumPart::kDurable;
   outcome.strict = false;
   outcome.has_value = outcome.applied = outcome.is_answered = true;
-  outcome.effects = effect::kCreated | effect::kUnchanged;
+  outcome.effects = effect::kCreated | 8;  // Version 1.0 stored that bit for SETBIT.
   outcome.is_abridged = outcome.is_skipped = true;
   outcome.memory_bytes = 300;
   outcome.integer = INT64_MIN;

@@ -44,7 +44,11 @@ types::StagingContext staging_context(uint64_t now_ms, ActorId actor) {
   types::StagingContext context;
   context.time = now_ms;
   context.resolve = &kNoResolver;
-  context.interpreter = commands::interpret;
+  context.interpreter = [](const types::Command& command, types::Key& key, Outcome* outcome) {
+    if (!calls::interpret_string_call(command, key, outcome)) {
+      commands::interpret(command, key, outcome);
+    }
+  };
   context.actor = actor;
   context.stamp_above = stamp_at_ms(now_ms);
   return context;

@@ -7,6 +7,7 @@
 #include "replication/base/function_ref.h"
 #include "replication/types/execution/staged_key.h"
 #include "replication/types/stream/stream_access.h"
+#include "tests/calls/string_call.h"
 
 // Runs the server's Redis commands on a StagedKey, and makes their replies easy to compare.
 
@@ -18,7 +19,7 @@ using Words = std::vector<std::string>;
 /// Builds the operation that the server would submit. By default, the seed depends on the words.
 Operation operation_of(const Words& words, std::optional<uint32_t> seed = std::nullopt);
 
-/// Returns a context with the server's interpreter, for a key that has no resolver.
+/// Returns a context for a key that has no resolver. It runs Redis commands and string calls.
 types::StagingContext staging_context(uint64_t now_ms, ActorId actor);
 
 /// Builds the step that replaces a key with a collection.

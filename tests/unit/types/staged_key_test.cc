@@ -38,9 +38,9 @@ Operation command(OpKind kind, std::string_view value = {}, OpFlags flags = 0) {
   return operation;
 }
 
-Operation command(Modification what, uint64_t expire_at_ms = 0, OpFlags flags = 0) {
+Operation command(calls::Change what, uint64_t expire_at_ms = 0, OpFlags flags = 0) {
   Operation operation = command(OpKind::kModify, "x", flags);
-  operation.modification = what;
+  calls::set_change(&operation, what);
   operation.expire_at_ms = expire_at_ms;
   return operation;
 }
@@ -116,9 +116,9 @@ class RandomHistory {
         return command(Modification::kDelete);
       case 1:
       case 2:
-        return command(Modification::kExpire, now_ms_ + random_() % 80);
+        return command(StringCall::kExpire, now_ms_ + random_() % 80);
       case 3:
-        return command(Modification::kPersist);
+        return command(StringCall::kPersist);
       case 4:
         return command(Modification::kSet, now_ms_ + 10, op_flag::kIfAbsent);
       case 5: {
@@ -227,7 +227,7 @@ TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
   for (const size_t size : {5, 500}) {
     StagedKey key(with_elements(kTypeSet, size));
     StagingContext context = context_at();
-    key.run(command(Modification::kExpire, kNowMs + 10), context);
+    key.run(command(StringCall::kExpire, kNowMs + 10), context);
     context.stamp_above = stamp_at_ms(kNowMs + 50) - 2;
     key.run(operation_of({"SADD", "k", "a", "b", "c"}), context);
     EXPECT_EQ(Elements(key.full_state(), kTypeSet, kNowMs).size(), size + 3);
@@ -259,13 +259,13 @@ TEST(StagedKey, SiblingsAreKeptResolvedOrReported) {
   key.run(command(OpKind::kPut, "a"), context);
   key.run(command(OpKind::kPut, "b"), context);
   EXPECT_EQ(key.run(command(OpKind::kPut, "c"), context).code, OutcomeCode::kTooManySiblings);
-  EXPECT_EQ(key.run(command(Modification::kAppend), context).code, OutcomeCode::kConflict);
-  EXPECT_TRUE(key.run(command(Modification::kExpire, kNowMs + 10), context).applied);
+  EXPECT_EQ(key.run(command(StringCall::kAppend), context).code, OutcomeCode::kConflict);
+  EXPECT_TRUE(key.run(command(StringCall::kExpire, kNowMs + 10), context).applied);
   EXPECT_EQ(living_strings(key.head(), kNowMs), 2U);
   EXPECT_EQ(living_strings(key.head(), kNowMs + 10), 0U);
   keyspace.resolver = "join";
   EXPECT_EQ(key.run(command(OpKind::kRead), context).state.siblings.at(0).value.bytes(), "ab");
-  EXPECT_EQ(key.run(command(Modification::kAppend), context).integer, 3);
+  EXPECT_EQ(key.run(command(StringCall::kAppend), context).integer, 3);
   ASSERT_EQ(key.head().siblings.size(), 1U);
   EXPECT_FALSE(key.head().siblings.front().is_register);
 }
@@ -273,9 +273,8 @@ TEST(StagedKey, SiblingsAreKeptResolvedOrReported) {
 TEST(StagedKey, NewKeysGetTheDefaultTtl) {
   Keyspace keyspace;
   keyspace.ttl_ms = 500;
-  for (const Operation& write :
-       {command(OpKind::kSet, "v"), command(OpKind::kPut, "v"), command(Modification::kAppend),
-        operation_of({"RPUSH", "k", "a"})}) {
+  for (const Operation& write : {command(OpKind::kSet, "v"), command(OpKind::kPut, "v"),
+                                 command(StringCall::kAppend), operation_of({"RPUSH", "k", "a"})}) {
     StagedKey key;
     key.run(write, context_at(kNowMs, &keyspace));
     EXPECT_TRUE(key.full_state().has_live_sibling(kNowMs + 499));

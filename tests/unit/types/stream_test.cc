@@ -98,7 +98,7 @@ TEST(Stream, AnEmptyStreamExists) {
 TEST(Stream, ARecreatedStreamRestartsItsIds) {
   StreamReplica a(1);
   a.add(text_of({kNowMs, 9}));
-  a.simple(Modification::kExpire, kNowMs + 100);
+  a.simple(StringCall::kExpire, kNowMs + 100);
   EXPECT_EQ(a.add("1-1", kNowMs + 200), "1-1");
   EXPECT_EQ(a.ids(kNowMs + 200), "1-1");
 }

@@ -27,15 +27,14 @@ class ConcurrentTtl : public testing::Test {
     operation.value = Value::copied(value);
     run(key, operation);
   }
-  void modify(StagedKey& key, Modification modification, uint64_t expire_at_ms = 0) {
+  void modify(StagedKey& key, calls::Change change, uint64_t expire_at_ms = 0) {
     Operation operation;
     operation.kind = OpKind::kModify;
-    operation.modification = modification;
+    calls::set_change(&operation, change);
     operation.expire_at_ms = expire_at_ms;
-    operation.operand = 1;
     run(key, operation);
   }
-  void expire(StagedKey& key, uint64_t at_ms) { modify(key, Modification::kExpire, at_ms); }
+  void expire(StagedKey& key, uint64_t at_ms) { modify(key, StringCall::kExpire, at_ms); }
 
   State merged() const {
     State both = merge(east_.head(), west_.head());
@@ -81,14 +80,14 @@ TEST_F(ConcurrentTtl, AppliesToTheValueOfAnEarlierSet) {
 TEST_F(ConcurrentTtl, IsClearedByALaterSet) {
   expire(west_, kLateMs);
   set(east_, "5");
-  modify(east_, Modification::kIncrement);
+  modify(east_, StringCall::kIncrement);
   expect_merged("6", 0);
 }
 
 TEST_F(ConcurrentTtl, KeepsBothTheTtlAndTheIncrementsOfARateLimiter) {
-  modify(east_, Modification::kIncrement);
+  modify(east_, StringCall::kIncrement);
   expire(west_, kSoonMs);
-  modify(east_, Modification::kIncrement);
+  modify(east_, StringCall::kIncrement);
   expect_merged("3", kSoonMs);
 }
 
@@ -96,7 +95,7 @@ TEST_F(ConcurrentTtl, TheLatestChangeWins) {
   expire(east_, kLateMs);
   expire(west_, kSoonMs);
   expect_merged("1", kSoonMs);
-  modify(east_, Modification::kPersist);
+  modify(east_, StringCall::kPersist);
   expect_merged("1", 0);
 }
 
@@ -110,7 +109,7 @@ TEST_F(ConcurrentTtl, ReplicasThatMergedInDifferentOrdersConverge) {
   StagedKey north = east_;
   expire(west_, kLateMs);
   modify(north, Modification::kDelete);
-  modify(east_, Modification::kIncrement);
+  modify(east_, StringCall::kIncrement);
   const State with_ttl = merge(merged(), north.head());
   const State without_ttl = merge(merge(west_.head(), north.head()), east_.head());
   EXPECT_NE(digest(with_ttl), digest(without_ttl));
@@ -121,7 +120,7 @@ TEST_F(ConcurrentTtl, ReplicasThatMergedInDifferentOrdersConverge) {
 TEST_F(ConcurrentTtl, DoesNotEndAValueThatWasWrittenAfterIt) {
   expire(west_, kSoonMs);
   now_ms_ = kLateMs;
-  modify(east_, Modification::kIncrement);
+  modify(east_, StringCall::kIncrement);
   expect_merged("2", 0);
 }
 
@@ -132,8 +131,8 @@ TEST_F(ConcurrentTtl, ALargeStringMergesLikeASmallOne) {
   set(west_, "earlier");
   Operation append;
   append.kind = OpKind::kModify;
-  append.modification = Modification::kAppend;
   append.value = Value::copied("y");
+  calls::set_change(&append, StringCall::kAppend);
   run(east_, append);
   expire(west_, kLateMs);
   expect_merged(large + "y", kLateMs);
