@@ -95,13 +95,13 @@ void fields(auto& io, Of<AppendReply> auto& reply) {
 
 void fields(auto& io, Of<TransactionStep> auto& step) {
   io.choice(step.kind, TransactionStep::Kind::kWound);
-  io.varint(step.number, step.now_ms, step.earliest_now_ms);
+  io.varint(step.number, step.now_ms);
   io(step.incarnation, step.age.began, step.age.home, step.transaction, step.tag);
   io(step.keys, step.effects);
 }
 
 void fields(auto& io, Of<LockedKey> auto& key) {
-  io.varint(key.fingerprint, key.expired_ms);
+  io.varint(key.fingerprint);
   io(key.is_copied, key.context, key.above);
   io.stream.shared(key.record);
 }

@@ -19,6 +19,8 @@ namespace kindred {
 /// case an unreachable replica has extended its TTL. It has passed on every clock. A
 /// client cannot set it, because a time in the past deletes the field instead of being stored.
 inline constexpr uint64_t kRetiredFieldMs = 2;
+/// The expiry time of the empty string that replaces a key once a command has seen it expire.
+inline constexpr uint64_t kEndedKeyMs = kRetiredFieldMs;
 
 /// Determines the TTL of one field from its versions, TTL records and counter records, in any
 /// order.

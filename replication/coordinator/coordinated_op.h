@@ -347,7 +347,8 @@ struct CoordinatedOp {
   uint64_t arrival = 0;  // A sequence number that records the order of arrival.
   Origin origin;
   OpKind kind = OpKind::kRead;
-  OpFlags flags = 0;  // A copy of Operation::flags.
+  OpFlags flags = 0;                           // A copy of Operation::flags.
+  uint16_t database = Operation::kUnselected;  // A copy of Operation::database.
   Stage stage = Stage::kForwarded;
   RequestTag tag = 0;
   KeyHolder key;

@@ -74,6 +74,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.origin = origin;
   op.kind = operation.kind;
   op.flags = operation.flags;
+  op.database = operation.database;
   op.tag = operation.tag;
   op.key.assign(operation.key);
   op.spec = operation.quorum;

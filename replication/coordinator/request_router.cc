@@ -145,7 +145,9 @@ void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operatio
 
 void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now) {
   KINDRED_ASSERT(!op.written, "A stored write is never routed again, because it would run twice.");
-  if (parts_.leader.takes(op, operation, now)) {
+  if (is_swapped(op)) [[unlikely]] {
+    follow_swap(op, operation, now);
+  } else if (parts_.leader.takes(op, operation, now)) {
     op.leader_group = core_.topology.log_group(op.key.partition());
     if (admit(op, operation, PipelinePosition::kLeader, now)) {
       parts_.leader.submit(op, operation, now);
@@ -155,6 +157,34 @@ void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now
   } else if (admit(op, operation, core_.self, now)) {
     run(op, operation, now);
   }
+}
+
+bool RequestRouter::is_swapped(const CoordinatedOp& op) const {
+  return op.database != Operation::kUnselected &&
+         core_.topology.cluster().database(database_of(op.key.ref().key)).number != op.database;
+}
+
+/// Gives the request the key of the same name in the database that now has its number. It keeps
+/// its place in the pipeline and its quorums, so it fails if that key needs others.
+void RequestRouter::follow_swap(CoordinatedOp& op, const Operation& operation, Now now) {
+  const membership::ClusterConfig& cluster = core_.topology.cluster();
+  const DatabaseId id = cluster.database_numbered(static_cast<uint8_t>(op.database));
+  const std::string_view name = key_name(op.key.ref().key);
+  const std::string full = full_key(id, cluster.key_groups().slot_of(id, name), name);
+  const KeyRef key = core_.config.make_key(full, core_.topology.partitions());
+  const bool is_migrating = cluster.key_migration.is_under_way() &&
+                            cluster.other_key_groups().slot_of(id, name) != key.slot;
+  // A causal context is valid only for the key from which it was read.
+  if (key.partition != op.key.partition() || is_migrating || !operation.context.empty() ||
+      core_.topology.keyspace_of(full) != core_.topology.keyspace_of(op.key.ref().key)) {
+    return parts_.requests.fail(op, OutcomeCode::kKeyMigrating, 0, 0, now);
+  }
+  op.keep(operation);
+  op.batch.reset();
+  parts_.requests.key_queues().leave(op);
+  op.key.assign(key);
+  op.operation.key = op.key.ref();
+  route(op, op.operation, now);
 }
 
 /// Returns true if the connection's request order allows `node` to run the request now. Otherwise
@@ -274,6 +304,7 @@ void RequestRouter::restore_operation(CoordinatedOp& op) {
     op.operation = Operation{};
     op.operation.kind = op.kind;
     op.operation.flags = op.flags;
+    op.operation.database = op.database;
     op.operation.key = op.key.ref();
     op.operation.quorum = op.spec;
   }

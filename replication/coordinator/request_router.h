@@ -27,6 +27,8 @@ class RequestRouter {
   /// false, having done nothing, if the request does not use majority quorums or no leader is
   /// available.
   [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
+  /// Returns true if SWAPDB has given the request's database number to another database.
+  bool is_swapped(const CoordinatedOp& op) const;
   /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
   void delay(CoordinatedOp& op, Now now);
   /// Takes back the reads that have started behind an ordered read, because that read will not
@@ -49,6 +51,7 @@ class RequestRouter {
   void on_due(CoordinatedOp& op, Now now);
 
  private:
+  void follow_swap(CoordinatedOp& op, const Operation& operation, Now now);
   using Stage = CoordinatedOp::Stage;
 
   void run(CoordinatedOp& op, const Operation& operation, Now now);

@@ -52,6 +52,8 @@ struct ShardConfig {
   uint32_t clock_error_ms = 10;
   types::PagingLimits paging;
   types::Interpreter interpreter = nullptr;  // Runs the commands that operations carry.
+  /// See KeyCodec. It is needed only if operations have an Operation::database.
+  KeyRef (*make_key)(std::string_view key, const KeyPartitions& partitions) = nullptr;
   /// The work on collections that may run on the event loop in one piece (see pages::WorkScope).
   size_t loop_work_max = pages::kEventLoopWorkMax;
   /// For how long a leader waits for another entry to carry a new commit index to its followers.

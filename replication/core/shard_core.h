@@ -39,8 +39,8 @@ struct ShardCore {
   void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster);
   void set_config(const ShardConfig& fresh);
   /// Returns the current upper bound on the error of a node's cluster clock.
-  uint32_t clock_error_ms() const {
-    return std::max(config.clock_error_ms, measured_clock_error_ms);
+  uint64_t clock_error_ms() const {
+    return std::max<uint64_t>(config.clock_error_ms, measured_clock_error_ms);
   }
 
   /// Returns a timestamp for a new write that exceeds both `above` and everything in `state`, or 0
@@ -55,7 +55,7 @@ struct ShardCore {
 
   HybridClock clock;
   uint64_t now_ms = 0;                   // The cluster time of the event being processed.
-  uint32_t measured_clock_error_ms = 0;  // The latest value of ClusterClock::error_ms().
+  uint64_t measured_clock_error_ms = 0;  // The latest value of ClusterClock::error_ms().
   /// False until the cluster clock is synchronised. The node coordinates no requests before then.
   bool knows_time = true;
   /// False while the cluster configuration lists another data directory for this node. Its replicas

@@ -83,6 +83,14 @@ bool Topology::merges_writes(const Keyspace* keyspace) const {
   return quorum.is_sloppy() || (quorum.scope == QuorumScope::kLocal && sites_.has_remote());
 }
 
+bool Topology::records_expiry(const KeyRef& key) const {
+  const Keyspace* keyspace = keyspace_of(key.key);
+  const uint8_t replicas = replica_count_of(with_partition(key).partition);
+  return !merges_writes(keyspace) && !merges_counters(keyspace) &&
+         2 * quorum_size(quorum_of(keyspace).write, replicas) > replicas &&
+         !cluster_->keeps_expired_data();
+}
+
 void Topology::refresh_reachability() {
   members_down_ = static_cast<size_t>(std::ranges::count_if(
       cluster_->members, [this](const auto& member) { return !is_up(member.id); }));

@@ -48,6 +48,9 @@ class Topology {
   /// Returns whether Redis commands may write the keys of `keyspace`, which may be null, without
   /// the leader's knowledge, because their quorums are sloppy or local.
   bool merges_writes(const Keyspace* keyspace) const;
+  /// Returns whether the leader records the key's expiry before any command relies on it. That
+  /// requires that every TTL change goes through the leader, and that no import is running.
+  bool records_expiry(const KeyRef& key) const;
   /// Returns the quorum settings to assume for an arbitrary key, which use the lowest W and the
   /// sloppiest quorum of any keyspace.
   const QuorumDefaults& quorum_of_any() const { return quorum_of_any_; }

@@ -418,7 +418,7 @@ void Reaper::send_calls(ActiveRound& batch, Now now) {
   message.base = batch.base;
   std::vector<ReapItem> items;
   for (const Item& item : batch.items) {
-    if (phase == Phase::kConfirming || (item.is_agreed && phase != Phase::kBlockingHints)) {
+    if (phase == Phase::kConfirming || phase == Phase::kBlockingHints || item.is_agreed) {
       items.push_back({item.key.ref(), item.digest, item.is_drop});
     }
   }
@@ -462,6 +462,12 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
     take_vote(batch, from, reply);
   } else if (batch.phase == Phase::kConfirming) {
     take_confirmation(batch, from, reply);
+  } else if (batch.phase == Phase::kBlockingHints) {
+    // The keys that the member's clients watch stay as they are.
+    for (size_t i = 0; i < batch.items.size(); ++i) {
+      batch.items[i].is_agreed &=
+          i < reply.agreed.size() && static_cast<Vote>(reply.agreed[i]) != Vote::kNo;
+    }
   }
   if (batch.phase != Phase::kIdle && batch.waiting.empty()) {
     phase_done(batch, now);

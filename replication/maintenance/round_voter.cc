@@ -208,11 +208,15 @@ void RoundVoter::on_mark_saved(Task& task, bool ok, Now now) {
     return end(task, RoundStatus::kFailed, now);
   }
   if (task.call.part == RoundStep::kFenceHints) {
-    return end(task,
-               task.call.config_version == core_.topology.cluster_config_version()
-                   ? RoundStatus::kOk
-                   : RoundStatus::kNotNow,
-               now);
+    // A WATCH that begins after this reads the state that the replicas have voted on, or a later
+    // one.
+    for (size_t i = 0; i < task.items.size(); ++i) {
+      const bool is_watched = core_.ports.is_watched(task.items[i].key.ref());
+      task.agreed[i] = static_cast<char>(is_watched ? Vote::kNo : Vote::kStored);
+    }
+    return task.call.config_version == core_.topology.cluster_config_version()
+               ? send_votes(task, now)
+               : end(task, RoundStatus::kNotNow, now);
   }
   if (task.call.part == RoundStep::kConfirm) {
     return take_items(task, now);

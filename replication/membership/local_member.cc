@@ -32,7 +32,7 @@ void LocalMember::addresses_changed() {
 }
 
 void LocalMember::persist(MembershipPorts::Synced synced) {
-  record.clock_offset_ms = clock.offset_ms();
+  record.clock_offset_ms = clock.claim().offset_ms;
   ports.persist(record, [this, then = std::move(synced)](LocalTime now) {
     if (then && is_running()) {
       then(now);
@@ -43,7 +43,7 @@ void LocalMember::persist(MembershipPorts::Synced synced) {
 void LocalMember::leave(NodeRecord replacement, bool restarts_empty, std::string why) {
   phase_ = Phase::kLeaving;
   replacement.must_erase_data = true;
-  replacement.clock_offset_ms = clock.offset_ms();
+  replacement.clock_offset_ms = clock.claim().offset_ms;
   ports.persist(replacement, [this, restarts_empty, text = std::move(why)](LocalTime) {
     if (std::exchange(phase_, Phase::kStopped) != Phase::kStopped) {
       ports.left(text, restarts_empty);

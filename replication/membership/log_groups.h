@@ -34,7 +34,8 @@ struct LogGroups {
   /// Each such lane can therefore have its own thread. It equals `per_replica_set`, except that it
   /// is a divisor of it until a change of that setting is complete.
   uint32_t lanes = kSlotCount;
-  /// The last epoch in which a partition changed its group. That changes all partitions' epochs.
+  /// The last epoch in which a partition changed its group, or databases were swapped. Both change
+  /// all partitions' epochs, and make leaders return the requests that were routed before.
   uint64_t epoch = 0;
   /// Indexed by partition. If it is empty, each partition is a group of its own.
   std::vector<Entry> entries = {};

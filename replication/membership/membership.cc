@@ -441,9 +441,11 @@ void Membership::member_heartbeat(LocalTime now) {
 
 void Membership::apply_swim_effects(const SwimEffects& effects, LocalTime now,
                                     std::string_view why_down) {
+  clock_sync_.follow_wall_clock(now);  // The claim must fit the wall clock that is sent with it.
   for (const SwimEffects::Send& send : effects.sends) {
     self_.send(send.to, Gossip{self_.sender(), now.unix_ms, number_of(self_.config()), send.message,
-                               self_.record.addresses.digest(), self_.settings.protocols.newest});
+                               self_.record.addresses.digest(), self_.settings.protocols.newest,
+                               self_.clock.claim()});
   }
   // Report distances first, so that the first request to a member already allows for them.
   for (const NodeId member : effects.new_distances) {

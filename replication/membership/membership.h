@@ -110,7 +110,7 @@ class Membership {
   uint64_t farthest_us() const { return self_.liveness.farthest_us(); }
   uint64_t cluster_ms(LocalTime now) const { return self_.clock.setting().cluster_ms(now); }
   const ClockSetting& clock_setting() const { return self_.clock.setting(); }
-  uint32_t clock_error_ms() const { return self_.clock.error_ms(); }
+  uint64_t clock_error_ms() const { return self_.clock.error_ms(); }
   int64_t clock_offset_ms() const { return self_.clock.offset_ms(); }
   /// Returns whether the cluster clock is synchronized. The node must not serve clients earlier,
   /// because it could compute wrong expiry times. This becomes true permanently once a majority has

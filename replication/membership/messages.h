@@ -9,6 +9,7 @@
 
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/consensus/paxos.h"
 #include "replication/membership/gossip/swim.h"
@@ -76,6 +77,7 @@ struct Gossip {
   uint64_t address_digest = 0;  // The digest of the sender's AddressBook.
   ProtocolVersion newest_protocol =
       kSupportedProtocols.newest;  // The newest that the sender supports.
+  ClockClaim clock = {};
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 

@@ -343,7 +343,8 @@ struct RoundReply {
   RoundStatus status = RoundStatus::kOk;
   Rounds rounds;
   ActorId actor = 0;  // In a reply to kPrepare, the replica's current writer id.
-  /// In a reply to kPrepare or kConfirm, a Vote for each element of RoundCall::items.
+  /// In a reply to kPrepare or kConfirm, a Vote for each element of RoundCall::items. In a reply to
+  /// kFenceHints, Vote::kNo stands for a key that a client watches.
   std::string_view agreed;
 };
 

@@ -209,11 +209,16 @@ struct QuorumSpec {
 /// One request on one key. It wraps the type-specific requests of replication/types. The key and
 /// any borrowed value must remain valid until submit() returns.
 struct Operation {
+  static constexpr uint16_t kUnselected = 256;
+
   OpKind kind = OpKind::kRead;
   Modification modification = Modification::kNone;
   OpFlags flags = 0;
   RequestTag tag = current_request();
   KeyRef key;
+  /// The number by which the client has selected the key's database. If SWAPDB gives it to another
+  /// database before the request takes effect, the request uses that one.
+  uint16_t database = kUnselected;
   Value value;
   /// The expiry time in Unix milliseconds on the cluster clock, or 0 for none.
   uint64_t expire_at_ms = 0;
@@ -272,7 +277,7 @@ enum class OutcomeCode : uint8_t {
   kTooManyElements,  // The collection would exceed kElementsMax elements. Nothing was applied.
   kBusyScript,       // A script has been running for too long. Nothing was applied.
   kBusyFunction,     // A function has been running for too long. Nothing was applied.
-  /// The key is still being migrated. Nothing was applied. This code is never sent between nodes.
+  /// A migration or SWAPDB is moving the key to another partition. Nothing was applied.
   kKeyMigrating,
   kRecordTooLarge,    // The record would exceed kRecordBytesMax. Nothing was applied.
   kNoSpaceForRecord,  // The record would fill the coordinator's disk. Nothing was applied.

@@ -110,7 +110,8 @@ void fields(auto& io, Of<Operation> auto& operation) {
   if (operation.modification == Modification::kRemoveExpiredFields) {
     io(operation.expired_by_ms);
   }
-  io(operation.context, operation.key);
+  io(operation.database, operation.context, operation.key);
+  io.check(operation.database <= Operation::kUnselected);
   value_field(io, operation.value, &Value::borrowed);
 }
 

@@ -179,6 +179,9 @@ class ShardPorts {
   /// Returns a non-zero random number. These numbers are used as writer ids, so the sequence must
   /// not repeat after a restart.
   virtual uint64_t random() = 0;
+
+  /// Returns true if a client of this node may be watching the key.
+  [[nodiscard]] virtual bool is_watched(const KeyRef& /*key*/) { return false; }
 };
 
 }  // namespace kindred

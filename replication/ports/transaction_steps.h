@@ -55,10 +55,7 @@ struct TransactionStep {
   /// participant has lost the transaction's locks since then.
   uint64_t incarnation = 0;
   LockAge age;
-  /// `now_ms` and `earliest_now_ms` are the procedure's MutationTime, which decides whether keys
-  /// have expired.
-  uint64_t now_ms = 0;
-  uint64_t earliest_now_ms = 0;
+  uint64_t now_ms = 0;  // The procedure's time, which decides whether keys have expired.
   std::vector<KeyHolder> keys;
   std::vector<KeyEffect> effects;
   RequestTag tag = 0;  // The tag of the procedure.
@@ -72,9 +69,6 @@ struct LockedKey {
   Value record;
   /// A hash of the key's version for WATCH. It is set only if `is_copied` is false.
   uint64_t fingerprint = 0;
-  /// The key's latest expiry time that had already passed when it was locked, or 0. It keeps the
-  /// transaction from treating expired data as live.
-  uint64_t expired_ms = 0;
   CausalContext context = {};  // The key's context. It is set only if `is_copied` is false.
   /// When the coordinator writes to its copy, it must use this dot's actor (writer id) and a higher
   /// timestamp.

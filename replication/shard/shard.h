@@ -153,9 +153,8 @@ class Shard {
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
   /// wrong, and the caller must not submit any.
   void set_knows_time(bool knows_time) { core_.knows_time = knows_time; }
-  /// Sets the clock error that Membership::clock_error_ms() measured. SET NX treats a key as
-  /// present until twice this time after its expiry, so that it has expired on every node's clock.
-  void set_measured_clock_error(uint32_t error_ms) { core_.measured_clock_error_ms = error_ms; }
+  /// Sets the clock error that Membership::clock_error_ms() measured, which prolongs new TTLs.
+  void set_measured_clock_error(uint64_t error_ms) { core_.measured_clock_error_ms = error_ms; }
   /// Reports the health of the storage engine. During a storage error, this node still answers
   /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
   /// if the engine still has every acknowledged write; otherwise the node must restart.

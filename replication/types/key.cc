@@ -32,6 +32,10 @@ uint64_t Key::clock_ms() const {
   return context_ != nullptr ? context_->clock_ms() : now_ms_;
 }
 
+MutationTime Key::time() const {
+  return context_ != nullptr ? context_->time : MutationTime(now_ms_);
+}
+
 void Key::run(Interpreter interpreter, std::string_view command, Outcome* outcome) {
   KINDRED_ASSERT(interpreter != nullptr, "A node that is sent commands has an interpreter.");
   if (Command decoded; decode_command(command, &decoded)) {

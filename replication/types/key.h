@@ -12,6 +12,7 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/command.h"
 #include "replication/types/mutation.h"
+#include "replication/types/mutation_time.h"
 #include "replication/types/string/chunks.h"
 #include "replication/types/string/string_read.h"
 
@@ -57,6 +58,8 @@ class Key {
   uint64_t now_ms() const { return now_ms_; }
   /// Returns the time that a write records. See StagingContext::clock_ms().
   uint64_t clock_ms() const;
+  /// Returns the time from which a write computes a relative TTL.
+  MutationTime time() const;
   uint64_t memory_bytes_max() const { return memory_bytes_max_; }
   /// Returns the versions that the client of a DPUT or DDEL has seen.
   const ClientContext& client_context() const;

@@ -590,7 +590,8 @@ void kindred_section(const NodeMetrics& node, Writer& out) {
   out.field("not_ready_reason", why_not_ready.substr(0, why_not_ready.find(':')));
   out.gauge("clock_offset_ms", node.clock_offset_ms,
             "Cluster time minus this machine's wall-clock time.", "kindred_clock_offset_seconds");
-  out.gauge("clock_error_ms", node.clock_error_ms, "Measured clock error between cluster members.",
+  out.gauge("clock_error_ms", node.clock_error_ms,
+            "Time added to new TTLs because the members' clocks disagree.",
             "kindred_clock_error_seconds");
   out.counter("gossip_messages_sent", node.gossip.all_sent().messages, "Gossip messages sent.");
   out.counter("gossip_messages_received", node.gossip.all_received().messages,

@@ -170,7 +170,7 @@ struct NodeMetrics {
   uint64_t partitions_unavailable = 0;
   Result<> readiness;  // What /readyz reports.
   int64_t clock_offset_ms = 0;
-  uint32_t clock_error_ms = 0;
+  uint64_t clock_error_ms = 0;
   uint64_t membership_rejected = 0;
   uint64_t uptime_s = 0;
   uint64_t startup_bytes = 0;  // The memory in use before the first client connected.

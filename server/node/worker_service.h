@@ -164,6 +164,9 @@ class WorkerService final : public session::NodeService {
     return worker_.state().shared.member_statuses();
   }
   uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
+  uint64_t clock_error_ms() override {
+    return worker_.state().shared.clock_error_ms.load(std::memory_order_relaxed);
+  }
   uint64_t mono_us() override { return worker_.state().now.mono_us; }
   uint64_t precise_us() override { return io::Loop::mono_us(); }
   void prefetch(std::span<const KeyRef> keys) override { worker_.prefetch(keys); }

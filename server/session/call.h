@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "protocol/command/command_spec.h"
+#include "replication/types/mutation_time.h"
 #include "replication/types/string/string_change.h"
 #include "server/session/hub.h"
 #include "server/session/request_memory.h"
@@ -66,6 +67,8 @@ class Call final : public Arguments {
     return session_.internal_.frozen_now_ms != 0 ? session_.internal_.frozen_now_ms
                                                  : service().cluster_now_ms();
   }
+  /// Returns the time from which a relative TTL is computed.
+  types::MutationTime time() { return {now_ms(), service().clock_error_ms()}; }
 
   /// Returns the id of the database that the session has selected.
   DatabaseId database_id() { return hub().gateway().layout().id_of(session_.database()); }

@@ -579,11 +579,8 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
 void Session::operation_done(const TokenParts& token, Outcome& outcome) {
   if (!outcome.strict && !watches_.empty()) [[unlikely]] {
     // This result came from fallback nodes or was produced without a leader, so it may be older
-    // than the version that WATCH recorded. EXEC must not commit on the basis of such a read. Force
-    // it to fail by altering the recorded fingerprint of one watched key.
-    const WatchedKey first = watches_.take().front();
-    watches_.add(hub_.gateway().layout().client_key(first.database, first.name),
-                 first.version_fingerprint + 1);
+    // than the version that WATCH recorded. EXEC must not commit on the basis of such a read.
+    watches_.invalidate();
   }
   write_history_.note_outcome(token, outcome);
   continue_command(token, [&](Call& call, ReplySlot& slot) {

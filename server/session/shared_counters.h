@@ -13,6 +13,7 @@
 #include "replication/health/memory_pressure.h"
 #include "server/report/events.h"
 #include "server/session/procedures/together_advisor.h"
+#include "server/session/watched_names.h"
 
 namespace kindred::session {
 
@@ -96,6 +97,7 @@ struct SharedCounters {
   std::atomic<bool> is_reserve_low{false};
   alignas(64) ClientMemory client_memory;
   TogetherAdvisor advisor;
+  WatchedNames watched_names;
   /// Logs a destructive command, if set. Any worker may call it.
   std::function<void(std::string_view user, std::string_view address, uint8_t database,
                      std::string_view command)>

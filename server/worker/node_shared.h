@@ -86,7 +86,7 @@ struct NodeShared {
   // cluster time.
   std::atomic<int64_t> clock_offset_ms{0};
   std::atomic<int64_t> clock_base_ms{0};
-  std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
+  std::atomic<uint64_t> clock_error_ms{0};  // The measured clock error between members.
   session::SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   /// The number of peers' writes that were dropped because the storage queue was full.

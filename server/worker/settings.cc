@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "protocol/record/key_codec.h"
 #include "server/commands/common/key_call.h"
 #include "server/config/resources.h"
 
@@ -82,6 +83,7 @@ core::ShardConfig shard_config(const config::Config& config, const plugins::Capa
                                uint8_t index, uint8_t shard_count) {
   core::ShardConfig shard;
   shard.shard_index = index;
+  shard.make_key = record::kKeyCodec.make_key;
   shard.shard_count = shard_count;
   shard.quorum = quorum_defaults(config);
   shard.cache = config.cache;

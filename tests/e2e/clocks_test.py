@@ -92,7 +92,7 @@ class ClocksTest(unittest.TestCase):
 
             wait_until(has_noticed, 30, "the node has noticed that its clock was set")
         self.assertEqual(first.mget(locks), [b"mine"] * len(locks))
-        self.assertIn("ms off the median", self.cluster.nodes[0].log())
+        self.assertIn("ms off the cluster's time", self.cluster.nodes[0].log())
 
 
 if __name__ == "__main__":

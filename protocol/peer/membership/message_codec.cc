@@ -34,6 +34,9 @@ void fields(auto& /*io*/, Of<membership::Goodbye> auto& /*goodbye*/) {}
 
 void fields(auto& io, Of<membership::Gossip> auto& gossip) {
   io(gossip.unix_ms, gossip.version, gossip.message, gossip.address_digest, gossip.newest_protocol);
+  constexpr auto kOffsetMsMax = static_cast<int64_t>(membership::ClusterClock::kUnixMsMax);
+  io(gossip.clock.offset_ms, gossip.clock.is_set);
+  io.check(gossip.clock.offset_ms >= -kOffsetMsMax && gossip.clock.offset_ms <= kOffsetMsMax);
 }
 
 void fields(auto& io, Of<membership::AddressUpdate> auto& update) {

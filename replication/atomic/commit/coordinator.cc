@@ -166,7 +166,6 @@ void RemoteKeys::send(uint16_t group, TransactionStep step, const Operation* ope
   step.incarnation = participant.incarnation;
   step.age = age_;
   step.now_ms = staged_.time().now_ms;
-  step.earliest_now_ms = staged_.time().earliest_now_ms;
   step.tag = request_.tag();
   ExecuteRequest request;
   request.interruptions = request_.interruptions;

@@ -106,8 +106,7 @@ std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, N
     is_repeated_ = request.interruptions != 0;
     result_.reset();
     staged_->set_site(request);
-    staged_->set_time({step.now_ms, step.earliest_now_ms});
-    term_.advance_time(now, step.now_ms);
+    staged_->set_time({step.now_ms, term_.time_at(now).ttl_margin_ms});
     inquire_at_us_ = now.mono_us + inquiry_interval_us(term_.core);
   }
   if (!result_) {

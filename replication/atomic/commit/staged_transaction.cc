@@ -74,15 +74,13 @@ bool StagedTransaction::open(const KeyRef& key) {
   shared.is_open = true;
   const KeyRef name = shared.name.ref();
   keys_.emplace(name.key, OpenKey{name, &shared, shared.current, shared.current,
-                                  Dot{0, term_.working_set.actor(name)},
-                                  shared.current.last_expiry_ms(term_.advance_time(now_).now_ms)});
+                                  Dot{0, term_.working_set.actor(name)}});
   return true;
 }
 
 LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
   const OpenKey& key = opened(name);
   LockedKey locked;
-  locked.expired_ms = key.expired_ms;
   locked.above = {
       std::max(term_.core.clock.highest(), term_.core.round_marks.stamp_floor(key.name.partition)),
       key.above.actor};
@@ -90,7 +88,7 @@ LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
                      key.own.value_bytes() <= std::min<uint64_t>(kCopiedKeyBytesMax, *budget);
   if (!locked.is_copied) {
     locked.context = key.own.head().context;
-    locked.fingerprint = key.own.fingerprint(term_.advance_time(now_).now_ms);
+    locked.fingerprint = key.own.fingerprint(now_.cluster_ms);
   } else if (!key.own.head().never_written()) {
     locked.record = term_.core.store.encode_owned(key.name, key.own.head());
     *budget -= std::min(*budget, locked.record.size());
@@ -104,7 +102,7 @@ bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy) {
     return false;
   }
   const types::StagedKey staged(std::move(state));
-  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, copy.above, copy.expired_ms});
+  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, copy.above});
   return true;
 }
 
@@ -114,16 +112,8 @@ StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
   return found->second;
 }
 
-/// Returns the time against which the key's TTL is checked. The transaction's clock is frozen at
-/// its start, but a key that expired before it was locked must stay expired, because other requests
-/// may have seen it expire.
-uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
-  return time_.now_ms == kBeforeAnyExpiryMs ? time_.now_ms : std::max(time_.now_ms, key.expired_ms);
-}
-
 types::StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
-  types::StagingContext staging = term_.staging_for(
-      key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.earliest_now_ms)});
+  types::StagingContext staging = term_.staging_for(key.name, time_);
   staging.actor = key.above.actor;
   staging.rewound_ms = time_.now_ms == kBeforeAnyExpiryMs ? now_.cluster_ms - time_.now_ms : 0;
   staging.stamp_above =
@@ -131,31 +121,50 @@ types::StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
   return staging;
 }
 
-/// Returns true if a SET NX must wait because its key has only just expired. SET NX treats a key as
-/// present until it has expired on every node's clock, whereas other commands use the leader's
-/// clock. Waiting out the skew makes all commands of a transaction agree.
-bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey& key) {
-  if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent) ||
-      merges_counters(term_.core.topology.keyspace_of(key.name.key))) {
-    return false;
+/// Records what has expired by the transaction's time, before the key's first use. Returns false
+/// if that has not happened yet, because it needs the disk.
+bool StagedTransaction::record_expiry(OpenKey& key, bool may_wait) {
+  const types::DueExpiry due = key.is_expiry_recorded
+                                   ? types::DueExpiry::kNone
+                                   : term_.expiries.due(key.name, key.own, time_.now_ms, 0);
+  if (due != types::DueExpiry::kNone) {
+    const std::optional<Outcome> outcome = term_.expiries.run(
+        due, key.name, staging_for(key), &key.own, may_wait ? &background_ : nullptr);
+    if (!outcome) {
+      failed_key_ = key.name.hash;
+      return false;
+    }
+    take_expiry(key, *outcome);
   }
-  const uint64_t expiry_ms = key.own.last_expiry_ms(now_ms_for(key));
-  if (expiry_ms > time_.earliest_now_ms) {
-    const uint64_t earliest_now_ms = std::min(expiry_ms, term_.advance_time(now_).earliest_now_ms);
-    waits_until_us_ = now_.mono_us + (expiry_ms - earliest_now_ms) * 1000;
-    time_.earliest_now_ms = expiry_ms;
+  key.is_expiry_recorded = true;
+  return true;
+}
+
+/// The expiry of this group's keys stays recorded even if the transaction is rolled back. That of a
+/// copy can reach its leader only as one of the transaction's writes.
+void StagedTransaction::take_expiry(OpenKey& key, const Outcome& outcome) {
+  key.is_expiry_recorded = true;
+  if (key.shared != nullptr) {
+    term_.expiries.commit(*key.shared, key.own, outcome);
+    key.base = key.own;
+  } else {
+    key.is_written = !outcome.dot.is_zero();
+    key.removed_from_copy = outcome.detail_as<FieldRemoval>();
   }
-  return now_.mono_us < waits_until_us_;
 }
 
 bool StagedTransaction::precompute(const Operation& operation) {
   OpenKey& key = opened(operation.key);
-  if (background_) {
-    if (background_->is_done() && !background_->has_failed()) {
-      result_ = background_->take(&key.own);
-      background_.reset();
+  if (background_ && background_->is_done() && !background_->has_failed()) {
+    Outcome outcome = background_->take(&key.own);
+    background_.reset();
+    if (key.is_expiry_recorded) {
+      result_ = std::move(outcome);
+    } else {
+      take_expiry(key, outcome);
     }
-  } else if (!result_ && !awaits_expiry(operation, key)) {
+  }
+  if (!background_ && !result_ && record_expiry(key, /*may_wait=*/true)) {
     const types::StagingContext staging = staging_for(key);
     result_ = try_operation(term_, operation, staging, &key.own);
     if (!result_) {
@@ -173,16 +182,6 @@ Outcome StagedTransaction::run(const Operation& operation) {
   result_.reset();
   ++operations_;
   key.is_used = true;
-  if (now_ms_for(key) > time_.now_ms) {
-    // Remove the versions that expired after the transaction started but before the key was locked.
-    // The caller checks TTLs against the start time, and would treat them as live.
-    const auto is_expired = [&, expiry = ExpiryTimes(outcome.state)](const Sibling& sibling) {
-      return sibling.expired(key.expired_ms) ||
-             (sibling.type != kTypeExpiryMarker && !is_counter_reset(sibling) &&
-              !expiry.is_alive(sibling, key.expired_ms));
-    };
-    erase_siblings(outcome.state, is_expired);
-  }
   if (!outcome.dot.is_zero()) {
     key.is_written = true;
     key.argument_bytes += operation.value.size();
@@ -200,7 +199,8 @@ Outcome StagedTransaction::run(const Operation& operation) {
 uint64_t StagedTransaction::fingerprint(const KeyRef& name) {
   OpenKey& key = opened(name);
   key.is_used = true;
-  return key.own.fingerprint(now_ms_for(key));
+  record_expiry(key, /*may_wait=*/false);
+  return key.own.fingerprint(time_.now_ms);
 }
 
 size_t StagedTransaction::logged_bytes(const OpenKey& key) {
@@ -262,6 +262,8 @@ void StagedTransaction::commit_reads() {
       KINDRED_ASSERT(key.shared->lock.holder == &locks_,
                      "A transaction holds all its locks until it commits.");
       term_.working_set.note_read(*key.shared);
+    } else {
+      term_.expiries.announce(key.name, key.removed_from_copy);
     }
   }
 }

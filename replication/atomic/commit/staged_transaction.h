@@ -80,8 +80,8 @@ class StagedTransaction {
     types::StagedKey base;
     types::StagedKey own;
     Dot above;  // Writes to the key must use this dot's actor (writer id) and a higher timestamp.
-    /// The key's latest expiry time that had already passed when it was locked, or 0.
-    uint64_t expired_ms = 0;
+    bool is_expiry_recorded = false;
+    FieldRemoval removed_from_copy = {};
     size_t argument_bytes = 0;  // The total size of the arguments of all writes to the key.
     bool is_used = false;
     bool is_written = false;
@@ -89,8 +89,8 @@ class StagedTransaction {
 
   static size_t logged_bytes(const OpenKey& key);
   OpenKey& opened(const KeyRef& key);
-  uint64_t now_ms_for(const OpenKey& key) const;
-  bool awaits_expiry(const Operation& operation, const OpenKey& key);
+  bool record_expiry(OpenKey& key, bool may_wait);
+  void take_expiry(OpenKey& key, const Outcome& outcome);
   types::StagingContext staging_for(const OpenKey& key) const;
 
   TermState& term_;

@@ -53,9 +53,8 @@ bool maintains_closed_key(const Operation& operation, const membership::ClusterC
 
 }  // namespace
 
-Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
-                   uint64_t time_ms)
-    : term_(context, log, std::move(has_promised), time_ms), decisions_(term_) {}
+Executor::Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised)
+    : term_(context, log, std::move(has_promised)), decisions_(term_) {}
 
 void Executor::reply(const Request& request, ExecuteReply::Status status) {
   const ExecuteRequest& message = request.message;
@@ -157,6 +156,7 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
   KINDRED_ASSERT(
       term_.log.entries().committed().term == term_.log.promise().term,
       "A leader executes requests only after it has committed an entry of its own term.");
+  term_.expiries.publish();
   if (term_.working_set.is_sealing()) {
     return;
   }
@@ -350,17 +350,53 @@ bool Executor::is_checked(Request& request, Now now) {
 
 /// Returns true if the request must wait because another request has locked its key. A write always
 /// queues for the lock. A read waits only if the lock holder may already have committed in another
-/// group, or may extend the TTL of a key that the read would report as expired.
+/// group, or if the read has queued for the lock in order to record an expiry.
 bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
   if (key.lock.holder == nullptr) {
     return false;
   }
   if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
-    if (!key.is_open || key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
-      return key.prepared.has_value();
-    }
+    return key.prepared.has_value();
   }
   return !acquire_lock(request, key, now);
+}
+
+/// Records what has expired in the request's key, and returns true if the request must wait for
+/// that. The holder of the key's lock goes first, because it may extend the TTL.
+bool Executor::awaits_expiry(Request& request, WorkingKey& key, Now now) {
+  const Operation& operation = request.operation();
+  // A SET does not look at the key, and maintenance must find the key as it expects it.
+  if (operation.kind == OpKind::kSet || operation.modification == Modification::kEvict ||
+      operation.modification == Modification::kRemoveExpiredFields) {
+    return false;
+  }
+  const types::DueExpiry due =
+      term_.expiries.due(operation.key, key.current, now.cluster_ms, operation.flags);
+  // Only WATCH waits for all fields, however many have expired at once.
+  const bool needs_all = operation.has_flag(op_flag::kWantFingerprint);
+  if (due == types::DueExpiry::kNone ||
+      (due == types::DueExpiry::kFields && request.has_removed_fields && !needs_all)) {
+    return false;
+  }
+  if (key.lock.holder != nullptr && !acquire_lock(request, key, now)) {
+    return true;
+  }
+  types::StagedKey changed = key.current;
+  const std::optional<Outcome> outcome =
+      term_.expiries.run(due, operation.key, term_.staging_for(operation.key, term_.time_at(now)),
+                         &changed, &request.background);
+  request.has_removed_fields = due == types::DueExpiry::kFields;
+  if (!outcome) {
+    request.is_removing_fields = true;
+    open_key(request, key, now);
+    return true;
+  }
+  term_.expiries.commit(key, std::move(changed), *outcome);
+  const bool goes_on = needs_all && outcome->detail_as<FieldRemoval>().may_have_more;
+  if (goes_on) {
+    term_.wake();
+  }
+  return goes_on;
 }
 
 bool Executor::acquire_lock(Request& request, WorkingKey& key, Now now) {
@@ -406,6 +442,10 @@ bool Executor::run_operation(Request& request, Now now) {
     request.lock.reset();  // The holder of a priority key may be waiting for this key.
     return instead && complete(request, std::move(instead));
   }
+  if (awaits_expiry(request, key, now)) {
+    request.is_concurrent = true;
+    return false;
+  }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
     return run_read(request, key, now);
@@ -443,7 +483,7 @@ bool Executor::has_priority_keys(const Operation& operation, Now now,
   if (!are_ready) {
     return true;
   }
-  const uint64_t now_ms = term_.advance_time(now).now_ms;
+  const uint64_t now_ms = now.cluster_ms;
   for (const WorkingKey* key : keys) {
     if (key->phase == WorkingKey::Phase::kFailed) {
       *outcome = term_.load_failure(key->name.hash());
@@ -467,10 +507,7 @@ bool Executor::run_read(Request& request, WorkingKey& key, Now now) {
     // The read is being repeated after a repair, and could see writes that follow it in a pipeline.
     return complete(request, term_.load_failure());
   }
-  // Advance the leader's clock to the time at which the read was sent, so that a key that the
-  // sending node saw as expired is expired here too.
-  const types::StagingContext staging = term_.staging_for(
-      operation.key, term_.advance_time(now, stamp_unix_ms(request.message.id.sequence)));
+  const types::StagingContext staging = term_.staging_for(operation.key, term_.time_at(now));
   request.read_ms = staging.time.now_ms;
   if (std::optional<Outcome> outcome = try_operation(term_, operation, staging, &key.current)) {
     return complete(request, std::move(outcome));
@@ -525,7 +562,7 @@ bool Executor::run_write(Request& request, const Operation& operation, WorkingKe
   if (maintains_closed_key(operation, term_.core.topology.cluster())) {
     return complete(request, Outcome{});
   }
-  types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
+  types::StagingContext staging = term_.staging_for(operation.key, term_.time_at(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
   // A key that is already in the batch is changed in place, unless the write may have to be undone.
   const bool needs_snapshot = !key.is_in_batch || may_be_oversized(operation);
@@ -555,7 +592,8 @@ bool Executor::finish_background(Request& request, Now now) {
     }
     return false;
   }
-  const bool writes = operation.kind != OpKind::kRead;
+  const bool has_removed_fields = std::exchange(request.is_removing_fields, false);
+  const bool writes = operation.kind != OpKind::kRead || has_removed_fields;
   WorkingKey& key = term_.working_set.get(operation.key);
   if (writes) {
     key.is_open = false;
@@ -571,6 +609,10 @@ bool Executor::finish_background(Request& request, Now now) {
   Outcome outcome = request.background->take(&changed);
 
   request.background.reset();
+  if (has_removed_fields) {
+    term_.expiries.commit(key, std::move(changed), outcome);
+    return run_operation(request, now);
+  }
   return writes ? accept_write(request, key, std::move(changed), std::move(outcome),
                                /*has_base=*/true, now)
                 : complete(request, std::move(outcome));

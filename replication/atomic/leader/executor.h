@@ -29,9 +29,7 @@ class Executor {
     std::vector<RequestId> requests;
   };
 
-  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised,
-           uint64_t time_ms);
+  Executor(LogContext& context, GroupLog& log, KeyChecks::IsEligible has_promised);
 
   /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
   /// to `from` with the message id `transfer`.
@@ -50,7 +48,8 @@ class Executor {
   void tick(Now now);
 
   bool has_open_batch() const {
-    return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left();
+    return !open_.empty() || term_.batch.has_records() || term_.batch.has_expiry ||
+           term_.fragments.has_bytes_left();
   }
   /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
@@ -112,6 +111,8 @@ class Executor {
     /// The lock of a single-key operation that found its key locked or writes in the background.
     std::unique_ptr<LockOwner> lock;
     std::optional<BackgroundOperation> background;
+    bool is_removing_fields = false;  // True if `background` removes expired fields instead.
+    bool has_removed_fields = false;
     std::unique_ptr<LargeWrite> large_write;  // `outcome` already holds its result.
     /// True if the operation has met damaged data, and runs again after the repair.
     bool awaits_repair = false;
@@ -159,6 +160,7 @@ class Executor {
   [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
   [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
                                                                Now now);
+  [[nodiscard]] bool awaits_expiry(Request& request, WorkingKey& key, Now now);
   StepResult answer_inquiry(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);

@@ -21,14 +21,6 @@ constexpr size_t kRememberedResolutionsMax = 1024;
 constexpr uint64_t kShortProcedureMs = 100;
 constexpr uint64_t kDrainPatienceMs = 3000;
 
-/// Returns true if another node may have been the last to lead one of the group's partitions.
-bool may_follow_other_leader(const core::ShardCore& core, const GroupLog& log,
-                             const TermPromise& predecessor) {
-  return (predecessor.leader != 0 && predecessor.leader != core.self) ||
-         !log.config().sources.empty() ||
-         core::Topology::number_of(predecessor.epoch) < log.config().adopted;
-}
-
 /// Returns true if the client has named a write quorum above the group's number of replicas, which
 /// must have fallen since. Only a configured quorum is capped at that number.
 bool exceeds_replicas(const ExecuteRequest& request, uint8_t replica_count) {
@@ -43,18 +35,13 @@ bool exceeds_replicas(const ExecuteRequest& request, uint8_t replica_count) {
 
 }  // namespace
 
-Leader::Leader(LogContext& context, GroupLog& log, const TermPromise& predecessor, Now now)
+Leader::Leader(LogContext& context, GroupLog& log, Now now)
     : context_(context),
       log_(log),
       followers_(context, log),
       partitions_(context.core.topology.partitions_of(log.group()).size()),
       flush_stamp_(context.core.topology.cluster().flush_stamp),
       is_source_(context.core.topology.log_groups().is_source(log.group())),
-      // Start ahead by the maximum clock skew, so that keys that the previous leader saw as expired
-      // stay expired.
-      first_time_ms_(!may_follow_other_leader(context.core, log, predecessor)
-                         ? 0
-                         : now.cluster_ms + 2ULL * context.core.config.clock_error_ms),
       progress_us_(now.mono_us) {
   KINDRED_ASSERT(log.promise().leader == context.core.self && log.is_promise_durable(),
                  "A leader has durably stored its vote for itself.");
@@ -74,9 +61,8 @@ Leader::Leader(LogContext& context, GroupLog& log, const TermPromise& predecesso
 void Leader::start_executor() {
   if (!executor_ && log_.can_execute()) {
     actors_ = log_.actors();
-    executor_.emplace(
-        context_, log_, [this](NodeId peer) { return followers_.has_promised(peer); },
-        first_time_ms_);
+    executor_.emplace(context_, log_,
+                      [this](NodeId peer) { return followers_.has_promised(peer); });
   }
 }
 

@@ -17,8 +17,7 @@ namespace kindred::atomic {
 class Leader {
  public:
   /// Starts leading in the term `log.promise().term`, which this replica has just won.
-  /// `predecessor` describes the previous term.
-  Leader(LogContext& context, GroupLog& log, const TermPromise& predecessor, Now now);
+  Leader(LogContext& context, GroupLog& log, Now now);
   Leader(const Leader&) = delete;
   Leader& operator=(const Leader&) = delete;
   ~Leader() { context_.core.metrics.led_partitions -= partitions_; }
@@ -86,8 +85,7 @@ class Leader {
   const size_t partitions_;  // The number of partitions in the group.
   const Stamp flush_stamp_;
   const bool is_source_;  // True if partitions have left the group in this epoch or shortly before.
-  const uint64_t first_time_ms_;
-  uint64_t actors_ = 0;  // The value of GroupLog::actors() when the executor started.
+  uint64_t actors_ = 0;   // The value of GroupLog::actors() when the executor started.
   /// The log index up to which this replica and a majority have durably applied all entries.
   LogIndex settled_ = 0;
   /// Transactions that were recently committed or aborted in this term, with the index of the entry

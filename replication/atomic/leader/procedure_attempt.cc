@@ -151,7 +151,7 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
       return std::nullopt;
     case Phase::kLocking:
       staged_.set_time(procedure_->ignores_expiry() ? StagedTransaction::kBeforeAnyExpiryMs
-                                                    : term_.advance_time(now));
+                                                    : term_.time_at(now));
       phase_ = Phase::kRunning;
       [[fallthrough]];
     case Phase::kRunning:

@@ -8,6 +8,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/string_splitter.h"
 #include "replication/base/assert.h"
+#include "replication/types/execution/fingerprint.h"
 #include "replication/types/string/bitfield.h"
 
 namespace kindred::atomic {
@@ -51,25 +52,12 @@ bool is_large_operation(const core::ShardCore& core, const Operation& operation,
 
 }  // namespace
 
-TermState::TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
-                     uint64_t time_ms)
+TermState::TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised)
     : context(shared),
       core(shared.core),
       log(group_log),
       working_set(shared, group_log, std::move(has_promised)),
-      resolve_(types::resolve_by(core.ports)),
-      time_ms_(time_ms) {}
-
-/// The returned time never decreases, except that it is capped at the cluster clock plus the
-/// maximum skew between two nodes.
-types::MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
-  time_ms_ = std::clamp<uint64_t>(std::max(time_ms_, at_least_ms), now.cluster_ms,
-                                  now.cluster_ms + 2ULL * core.config.clock_error_ms);
-  // Clients use SET NX with a TTL as a lock. Subtract the maximum clock skew, so that SET NX
-  // succeeds only after the key has also expired on the lock holder's node.
-  const uint64_t skew_ms = std::min<uint64_t>(now.cluster_ms, 2ULL * core.clock_error_ms());
-  return {time_ms_, now.cluster_ms - skew_ms};
-}
+      resolve_(types::resolve_by(core.ports)) {}
 
 types::StagingContext TermState::staging_for(const KeyRef& key,
                                              const types::MutationTime& time) const {
@@ -134,6 +122,9 @@ std::optional<Outcome> try_operation(TermState& term, const Operation& operation
   }
   if (operation.kind == OpKind::kRead && operation.has_flag(op_flag::kWantUsage)) {
     term.core.store.add_usage(operation.key, staging.time.now_ms, &*outcome);
+  }
+  if (operation.kind == OpKind::kRead && operation.has_flag(op_flag::kWantFingerprint)) {
+    types::note_reaped(term.core.round_marks.rounds(operation.key.partition).committed, &*outcome);
   }
   return outcome;
 }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "replication/atomic/leader/effect_encoder.h"
+#include "replication/atomic/leader/expiry_recorder.h"
 #include "replication/atomic/leader/working_set.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
@@ -27,6 +28,7 @@ struct OpenBatch {
   std::vector<DecisionRecord> decisions;
   bool must_sync = false;
   bool has_large_write = false;
+  bool has_expiry = false;  // True if ExpiryRecorder has written, perhaps for no request.
 
   /// Returns true if the batch should take no more requests. This limits the size of a log entry,
   /// and how long one group can occupy its worker thread.
@@ -44,16 +46,15 @@ struct OpenBatch {
 /// The state that the parts of an Executor share. It lives for one term of one group.
 class TermState {
  public:
-  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
-  TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised,
-            uint64_t time_ms);
+  TermState(LogContext& shared, GroupLog& group_log, KeyChecks::IsEligible has_promised);
 
   uint16_t group() const { return log.group(); }
   void wake() { context.wake(group()); }
   /// Returns the log index that the current batch will get if it is logged.
   LogIndex open_index() const { return log.entries().last().index + 1; }
-  /// Advances the clock that decides whether keys have expired, and returns its time.
-  types::MutationTime advance_time(Now now, uint64_t at_least_ms = 0);
+  types::MutationTime time_at(Now now) const {
+    return {now.cluster_ms, core.measured_clock_error_ms};
+  }
   /// Returns the limits, keyspace settings, writer id and minimum timestamp for executing an
   /// operation on `key`.
   types::StagingContext staging_for(const KeyRef& key, const types::MutationTime& time) const;
@@ -79,12 +80,12 @@ class TermState {
   WorkingSet working_set;
   MergedChanges merged_changes{context};
   OpenBatch batch;
+  ExpiryRecorder expiries{*this};
   FragmentStream fragments;
   uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
 
  private:
   const types::Resolve resolve_;
-  uint64_t time_ms_;
   uint64_t ages_ = 0;
   uint64_t last_number_ = 0;
 };

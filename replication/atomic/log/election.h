@@ -33,8 +33,6 @@ class Election {
 
   bool is_pre_vote() const { return term_ == 0; }
   const FindLeaderReply& found() const { return found_; }
-  /// Returns the last term before this election and its leader, or zeros if there was none.
-  const TermPromise& predecessor() const { return latest_; }
 
  private:
   Result count_pre_votes(Now now);

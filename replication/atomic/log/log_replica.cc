@@ -105,7 +105,7 @@ void LogReplica::run_election(Now now) {
   }
   const std::unique_ptr<Election> election = std::move(election_);
   if (result == Election::Result::kWon) {
-    leader_ = std::make_unique<Leader>(context_, log_, election->predecessor(), now);
+    leader_ = std::make_unique<Leader>(context_, log_, now);
     if (leader_->executor() != nullptr) {
       context_.locator.learn(log_.group(), log_.promise().term, context_.core.self, 0);
     }

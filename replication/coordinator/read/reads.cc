@@ -10,6 +10,7 @@
 #include "replication/base/assert.h"
 #include "replication/coordinator/parts.h"
 #include "replication/types/collections/collection.h"
+#include "replication/types/execution/due_expiry.h"
 #include "replication/types/execution/fingerprint.h"
 #include "replication/types/execution/staged_key.h"
 #include "replication/types/string/chunks.h"
@@ -219,9 +220,15 @@ void Reads::on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now 
   ask_others(op, now);
 }
 
-/// Returns true if the key expired very recently. A leader with a slower clock or an uncommitted
-/// entry may still extend its TTL, so reporting it as expired could make it reappear.
-bool Reads::has_just_expired(const Op& op, Now now) const {
+/// Returns true if only the leader can tell whether the key has expired. It records the expiry of a
+/// strict key. For other keys it is asked while it may still be extending the TTL.
+bool Reads::is_expiry_undecided(const Op& op, Now now) const {
+  if (op.kind == OpKind::kRead && !op.is_versioned && op.spec.as_configured() &&
+      types::due_expiry(op.read.merged, op.read.paged.get(), op.read.time_ms,
+                        (op.flags & op_flag::kWantFingerprint) != 0) != types::DueExpiry::kNone &&
+      core_.topology.records_expiry(op.key.ref())) {
+    return true;
+  }
   const auto is_recent = [&](const Sibling& sibling) {
     const uint64_t at_ms = sibling.expire_at_ms;
     if (at_ms == 0 || at_ms > op.read.time_ms) {
@@ -563,7 +570,13 @@ void Reads::complete(Op& op, Now now) {
     return op.kind == OpKind::kModify ? parts_.leaderless.write_over_read(op, now)
                                       : parts_.writes.begin_over_read(op, now);
   }
-  if (has_just_expired(op, now) && parts_.router.divert_to_leader(op, now)) {
+  if (parts_.router.is_swapped(op)) {
+    return parts_.router.route_again(op, now);
+  }
+  // Behind a barrier, other nodes may already show the flush or swap. The leader waits for it.
+  const bool awaits_barrier = core_.topology.cluster().barrier != 0 && op.kind == OpKind::kRead &&
+                              !op.is_versioned && op.spec.as_configured();
+  if ((awaits_barrier || is_expiry_undecided(op, now)) && parts_.router.divert_to_leader(op, now)) {
     return;
   }
   const bool is_local_watch = op.is_local() && (op.flags & op_flag::kWantFingerprint) != 0;
@@ -610,6 +623,9 @@ void Reads::answer(Op& op, Now now) {
   }
   if ((op.flags & op_flag::kWantUsage) != 0) [[unlikely]] {
     core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
+  }
+  if ((op.flags & op_flag::kWantFingerprint) != 0) [[unlikely]] {
+    types::note_reaped(core_.round_marks.rounds(op.key.partition()).committed, &outcome);
   }
   if (!try_build_reply(op, &outcome)) {
     answer_in_background(op, std::move(outcome));

@@ -42,7 +42,7 @@ class Reads {
 
   void on_loaded(Op& op, LoadStatus status, core::LocalKeyState& held, Now now);
   void ask_others(Op& op, Now now);
-  bool has_just_expired(const Op& op, Now now) const;
+  bool is_expiry_undecided(const Op& op, Now now) const;
   bool ask_once(Op& op, NodeId node, bool is_fallback);
   bool ask_next(Op& op);
   bool ask_replica(Op& op, std::span<const NodeId> replicas);

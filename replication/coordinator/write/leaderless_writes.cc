@@ -118,7 +118,7 @@ class StagedWrite {
         keyspace != nullptr) {
       staging_.keyspace = &keyspace_.emplace(*keyspace);
     }
-    staging_.time = now.cluster_ms;
+    staging_.time = {now.cluster_ms, core.measured_clock_error_ms};
     staging_.limits = {.value_bytes_max = core.config.value_bytes_max,
                        .siblings_max = core.config.siblings_max,
                        .other_sites = other_sites_of(core.topology, op),

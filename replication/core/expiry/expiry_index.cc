@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "replication/causal/field_ttl.h"
+
 namespace kindred::core {
 
 namespace {
@@ -38,7 +40,7 @@ void ExpiryIndex::change(const KeyRef& key, const KeyStats& before, const KeySta
       Entry entry = take(at);
       // A deleted key is not reported as expired. It still existed when the deletion ran, even if
       // the deletion reaches this replica after the expiry time.
-      if (entry.expiry_time_ms <= now_ms && after.live) {
+      if (after.live && (entry.expiry_time_ms <= now_ms || after.expiry_time_ms == kEndedKeyMs)) {
         replaced_.push_back(std::move(entry));
       }
     }

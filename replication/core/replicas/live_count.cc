@@ -151,6 +151,10 @@ void LiveCount::change(std::string_view key, const KeyStats& before, const KeySt
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
+  if (after.expiry_time_ms == kEndedKeyMs && before.live && before.expiry_time_ms != 0 &&
+      tick_of(before.expiry_time_ms) > counts_.passed_tick) {
+    ++expired_;  // The leader has recorded the expiry before this count noticed it.
+  }
   counts_.stored_bytes += (after.written ? stored_bytes_of(key, after.size) : 0) -
                           (before.written ? stored_bytes_of(key, before.size) : 0);
   add(before, {-uint64_t{1}, -live_bytes_of(key, before)});

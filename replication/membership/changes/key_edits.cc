@@ -59,6 +59,8 @@ void swap_databases(uint8_t one, uint8_t other, ClusterConfig* next) {
   list_databases(next);
   std::swap(next->databases[next->database_numbered(one)].number,
             next->databases[next->database_numbered(other)].number);
+  // Leaders then return the requests that have not run, which name keys of the wrong database.
+  next->log_groups.epoch = next->epoch;
   drop_needless_list(next);
 }
 

@@ -1,5 +1,7 @@
 #include "replication/membership/clock/cluster_clock.h"
 
+#include <optional>
+#include <utility>
 #include <vector>
 
 namespace kindred::membership {
@@ -16,71 +18,86 @@ int64_t median(std::vector<int64_t> values) {
   return values[middle - 1] + (values[middle] - values[middle - 1]) / 2;
 }
 
+/// Returns the median wall clock, unless a single wrong clock could have determined it.
+std::optional<int64_t> median_clock(std::span<const ClockReading> all, std::size_t member_count) {
+  const bool two_agree = all.size() == 2 && std::abs(all[0].difference_ms - all[1].difference_ms) <=
+                                                ClockSetting::kJumpThresholdMs;
+  if ((all.size() < ClusterClock::kClocksMin && !two_agree) || all.size() <= member_count / 2) {
+    return std::nullopt;
+  }
+  std::vector<int64_t> clocks(all.size());
+  std::ranges::transform(all, clocks.begin(), &ClockReading::difference_ms);
+  return median(std::move(clocks));
+}
+
+/// Returns the member with the median of the cluster times that are set, or null if none is. Of two
+/// in the middle, it is the one with the earlier time.
+const ClockReading* keeper_of_time(std::span<const ClockReading> all) {
+  std::vector<const ClockReading*> set;
+  for (const ClockReading& one : all) {
+    if (one.claim.is_set) {
+      set.push_back(&one);
+    }
+  }
+  std::ranges::sort(set, {}, &ClockReading::claimed_ms);
+  return set.empty() ? nullptr : set[(set.size() - 1) / 2];
+}
+
+/// Returns whether the wall clocks overrule the running cluster time. Small corrections always do,
+/// but a jump would end TTLs early, so it needs every clock to contradict that time.
+bool overrules(std::span<const ClockReading> all, int64_t median_ms, int64_t running_ms) {
+  const auto is_near = [running_ms](int64_t clock_ms) {
+    return std::abs(clock_ms - running_ms) <= ClusterClock::kJumpMs;
+  };
+  return is_near(median_ms) || std::ranges::none_of(all, is_near, &ClockReading::difference_ms);
+}
+
 }  // namespace
 
 bool ClusterClock::end_heartbeat(std::span<const ClockReading> readings, std::size_t member_count) {
-  const int64_t before_ms = setting_.offset_ms;
-  const bool was_in_use = is_set_ || error_ms_ != 0;
-  const bool is_heard = move_offset(readings, member_count);
-  const int64_t moved_ms = std::abs(setting_.offset_ms - before_ms);
-  if (is_heard || member_count < kClocksMin) {
-    // If our offset has just jumped, other members may not have made the same correction yet, so
-    // the estimated error must be at least the size of the jump. The estimate then shrinks by at
-    // most kSlewMsMax per heartbeat, the rate at which members adjust their offsets.
-    const int64_t jumped_ms = was_in_use && moved_ms > kSlewMsMax ? moved_ms : 0;
-    error_ms_ = std::min(kErrorMsMax, std::max({farthest_median_ms(readings, member_count),
-                                                jumped_ms, error_ms_ - kSlewMsMax}));
-  }
-  return moved_ms != 0;
-}
-
-/// Returns how far another member's cluster time may be from ours. Each member uses the median of
-/// whichever majority it can reach, or its own clock in a two-member cluster.
-int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
-                                         std::size_t member_count) const {
-  std::vector<int64_t> off_ms = {-setting_.offset_ms};
-  for (const ClockReading& reading : readings) {
-    const int64_t read_ms = reading.difference_ms - setting_.offset_ms;
-    // Ignore the part of the difference that network delay could explain. Otherwise slow replies
-    // would inflate the clock error, which delays the expiry of clients' SET NX locks.
-    off_ms.push_back(read_ms -
-                     std::clamp(read_ms, -reading.uncertainty_ms, reading.uncertainty_ms));
-  }
-  // In a two-member cluster each node uses its own clock, so the error is the full difference
-  // between the two.
-  if (member_count < kClocksMin) {
-    return readings.empty() ? 0 : std::abs(off_ms.back());
-  }
-  std::ranges::sort(off_ms);
-  const std::size_t fewest = std::max(kClocksMin, member_count / 2 + 1);
-  const std::size_t outvoted = (std::min(fewest, off_ms.size()) - 1) / 2;
-  return std::max(std::abs(off_ms[outvoted]), std::abs(off_ms[off_ms.size() - 1 - outvoted]));
-}
-
-/// Moves the offset towards the median. Returns false if there are too few readings.
-bool ClusterClock::move_offset(std::span<const ClockReading> readings, std::size_t member_count) {
-  const std::size_t heard = readings.size() + 1;
-  // If two of three clocks agree, the third cannot change the median much.
-  const bool two_agree = heard == 2 && member_count == kClocksMin &&
-                         std::abs(readings.front().difference_ms) <= ClockSetting::kJumpThresholdMs;
-  if ((heard < kClocksMin && !two_agree) || heard <= member_count / 2) {
+  if (readings.empty()) {
+    error_ms_ = member_count < 2 ? 0 : error_ms_;
     return false;
   }
-  std::vector<int64_t> clocks = {0};
-  for (const ClockReading& reading : readings) {
-    clocks.push_back(reading.difference_ms);
+  std::vector<ClockReading> all(readings.begin(), readings.end());
+  all.push_back({.claim = claim()});
+  const std::optional<int64_t> median_ms = median_clock(all, member_count);
+  const ClockReading* const keeper = keeper_of_time(all);
+  const auto [earliest, latest] = std::ranges::minmax(all, {}, &ClockReading::claimed_ms);
+  const int64_t before_ms = setting_.offset_ms;
+  const bool was_set = std::exchange(is_set_, true);
+
+  int64_t target_ms = earliest.claimed_ms();
+  if (median_ms && (keeper == nullptr || overrules(all, *median_ms, keeper->claimed_ms()))) {
+    target_ms = *median_ms;
+  } else if (keeper != nullptr) {
+    // Two members that followed each other's measuring errors would drift.
+    const bool is_equal =
+        std::abs(keeper->claimed_ms() - before_ms) <= keeper->uncertainty_ms + kToleranceMs;
+    target_ms = is_equal ? before_ms : keeper->claimed_ms();
+  } else {
+    is_set_ = all.size() > member_count / 2 &&
+              latest.claimed_ms() - target_ms <= ClockSetting::kJumpThresholdMs;
   }
-  const int64_t off_ms = median(std::move(clocks)) - setting_.offset_ms;
-  const bool jumps = !is_set_ || std::abs(off_ms) > kJumpMs;
+  const int64_t off_ms = target_ms - before_ms;
+  const bool jumps = !was_set || std::abs(off_ms) > kJumpMs;
   const int64_t moved_ms = jumps ? off_ms : std::clamp(off_ms, -kSlewMsMax, kSlewMsMax);
   setting_.offset_ms += moved_ms;
   setting_.base_ms += setting_.base_ms != 0 ? moved_ms : 0;
-  is_set_ = true;
-  return true;
+  is_measured_ = true;
+
+  int64_t ahead_ms = is_set_ ? setting_.offset_ms : latest.claimed_ms();
+  for (const ClockReading& reading : readings) {
+    if (reading.claim.is_set) {
+      ahead_ms = std::max(ahead_ms, reading.claimed_ms() - reading.uncertainty_ms);
+    }
+  }
+  error_ms_ = ahead_ms - setting_.offset_ms > kToleranceMs ? ahead_ms - setting_.offset_ms : 0;
+  return moved_ms != 0;
 }
 
 int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
-  if (!is_set_ || member_count < kClocksMin) {
+  if (!is_measured_ || member_count < 2) {
     setting_.base_ms = 0;
     return 0;
   }

@@ -39,14 +39,26 @@ struct ClockSetting {
   }
 };
 
+/// What a member takes to be the cluster time.
+struct ClockClaim {
+  int64_t offset_ms = 0;  // Cluster time minus the member's wall clock time.
+  bool is_set = false;    // If false, the offset is only the one saved before a restart.
+  friend bool operator==(const ClockClaim&, const ClockClaim&) = default;
+};
+
 /// Another member's wall clock time minus this machine's.
 struct ClockReading {
   int64_t difference_ms = 0;
   int64_t uncertainty_ms = 0;  // The uncertainty in either direction: half the round-trip time.
+  ClockClaim claim = {};
+
+  /// Returns the offset with which this node would have the member's cluster time.
+  int64_t claimed_ms() const { return difference_ms + claim.offset_ms; }
 };
 
 /// This node's estimate of cluster time: its wall clock plus an offset that converges on the median
-/// clock of the reachable members, including itself. Not thread-safe.
+/// clock of the reachable members, including itself. While the clocks disagree, the members keep
+/// the time that they had (docs/design/membership.md). Not thread-safe.
 class ClusterClock {
  public:
   /// The largest gradual adjustment of the offset per heartbeat.
@@ -56,43 +68,41 @@ class ClusterClock {
   static constexpr int64_t kJumpMs = 1'000;
   /// The minimum number of clocks for which the median is unaffected by one wrong clock.
   static constexpr std::size_t kClocksMin = 3;
-  /// The upper limit of error_ms(). SET NX treats an expired key as present for twice the clock
-  /// error, so without a limit one broken clock could keep clients' locks held for a long time.
-  static constexpr int64_t kErrorMsMax = 5'000;
+  /// Cluster times that differ by no more than this count as equal.
+  static constexpr int64_t kToleranceMs = 10;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
 
   /// Restores the clock offset that was saved before the last shutdown. It is used until the other
   /// members' clocks have been measured.
-  void restore(int64_t offset_ms) { setting_ = {.offset_ms = offset_ms}; }
+  void restore(int64_t offset_ms) {
+    setting_ = {.offset_ms = offset_ms};
+    saved_offset_ms_ = offset_ms;
+  }
 
   /// Absorbs a jump of the wall clock into the offset, so that cluster time does not jump, and
   /// returns the size of the jump. Call it before using `now`. It has no effect before the first
-  /// measurement or with fewer than three members.
+  /// measurement or in a cluster of one.
   int64_t follow(LocalTime now, std::size_t member_count);
 
-  /// Moves the clock offset towards the median of the members' clocks, and returns whether it
-  /// changed. Call this once per heartbeat interval. `readings` has one entry for each peer that
-  /// replied recently, and `member_count` includes this node.
-  /// The offset changes only if the clocks of a majority, and of at least three members, are known.
-  /// As an exception, two clocks suffice in a three-member cluster if they agree.
+  /// Moves the clock offset towards the members' clocks, and returns whether it changed. Call this
+  /// once per heartbeat interval, or at any time until is_set(). `readings` has one entry for each
+  /// peer that replied recently, and `member_count` includes this node.
   bool end_heartbeat(std::span<const ClockReading> readings, std::size_t member_count);
 
-  /// Whether the offset has been measured since startup.
+  /// Whether the members have agreed on the time since this node started.
   bool is_set() const { return is_set_; }
   const ClockSetting& setting() const { return setting_; }
   int64_t offset_ms() const { return setting_.offset_ms; }
-  /// Returns an estimate of how far another member's cluster time may be from this node's, as of
-  /// the last heartbeat. The times can differ because each member takes the median of only the
-  /// clocks that it can reach. See docs/design/membership.md.
-  uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
+  /// Returns what to tell the other members, and to save.
+  ClockClaim claim() const { return {is_set_ ? setting_.offset_ms : saved_offset_ms_, is_set_}; }
+  /// Returns how far the time that prevails may be ahead of this node's, as of the last heartbeat.
+  uint64_t error_ms() const { return static_cast<uint64_t>(error_ms_); }
 
  private:
-  bool move_offset(std::span<const ClockReading> readings, std::size_t member_count);
-  int64_t farthest_median_ms(std::span<const ClockReading> readings,
-                             std::size_t member_count) const;
-
   ClockSetting setting_;
+  int64_t saved_offset_ms_ = 0;
   int64_t error_ms_ = 0;
+  bool is_measured_ = false;
   bool is_set_ = false;
 };
 

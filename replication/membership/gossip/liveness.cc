@@ -56,7 +56,7 @@ void Liveness::receive(const Gossip& gossip, LocalTime now, SwimEffects* effects
   const std::size_t answered = effects->answers.size();
   swim_->receive(gossip.sender.node, gossip.message, now.mono_us, effects);
   for (std::size_t i = answered; i < effects->answers.size(); ++i) {
-    take_clock(effects->answers[i], gossip.unix_ms, now);
+    take_clock(effects->answers[i], gossip, now);
     take_distance(effects->answers[i], now, effects);
   }
   refresh(now);
@@ -138,8 +138,7 @@ uint64_t Liveness::farthest_us() const {
   return farthest;
 }
 
-void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms,
-                          LocalTime now) {
+void Liveness::take_clock(const SwimEffects::Answer& answer, const Gossip& gossip, LocalTime now) {
   MemberView& view = *std::ranges::find(views_, answer.member, &MemberView::id);
   view.pong_received_ms = now.unix_ms;
   view.answered_us = now.mono_us;
@@ -148,10 +147,10 @@ void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix
     return;
   }
   const uint64_t half_trip_ms = answer.round_trip_us / 2 / 1000;
-  const uint64_t their_ms = std::min(their_unix_ms, ClusterClock::kUnixMsMax) + half_trip_ms;
+  const uint64_t their_ms = std::min(gossip.unix_ms, ClusterClock::kUnixMsMax) + half_trip_ms;
   const uint64_t our_ms = std::min(now.unix_ms, ClusterClock::kUnixMsMax);
   view.clock = ClockReading{static_cast<int64_t>(their_ms) - static_cast<int64_t>(our_ms),
-                            static_cast<int64_t>(half_trip_ms) + 1};
+                            static_cast<int64_t>(half_trip_ms) + 1, gossip.clock};
 }
 
 std::vector<ClockReading> Liveness::clock_readings() const {

@@ -96,7 +96,7 @@ class Liveness {
  private:
   void refresh(LocalTime now);
   void take_distance(const SwimEffects::Answer& answer, LocalTime now, SwimEffects* effects);
-  void take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms, LocalTime now);
+  void take_clock(const SwimEffects::Answer& answer, const Gossip& gossip, LocalTime now);
 
   std::optional<Swim> swim_;
   bool is_bootstrapped_ = false;

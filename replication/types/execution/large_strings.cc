@@ -135,7 +135,7 @@ class LargeStringWrite {
     State ordinary = key_.head();
     std::optional<ChunkedString> string = ChunkedString::open(*key_.collection());
     const Sibling outline = string ? string->version() : Sibling();
-    if (!string || outline.expired(context_.time.earliest_now_ms)) {
+    if (!string || outline.expired(now_ms_)) {
       // If the header has yet to arrive, a write that removes these chunks must remove it too.
       if (!ordinary.floor.is_zero()) {
         ordinary.context.add_dot(ordinary.floor);
@@ -145,7 +145,6 @@ class LargeStringWrite {
     string->write_after(dot_before_write());
     // Where writes merge, a TTL change must not rewrite the value, which could undo a DEL.
     const bool keeps_chunks =
-        !outline.expired(now_ms_) &&
         allows_chunks(context_.keyspace, context_.merges && !is_ttl_change(operation_));
     if (keeps_chunks && StringEdit::is_edit(operation_)) {
       const StringEdit edit(operation_, string->size(), context_.limits.value_bytes_max);

@@ -111,10 +111,6 @@ bool lacks_stamps(const State& head, Stamp above) {
   return std::max(head.highest_stamp(), above) > kLastUsable;
 }
 
-bool acquires_lock(const Operation& operation) {
-  return operation.modification == Modification::kSet && operation.has_flag(op_flag::kIfAbsent);
-}
-
 /// Returns true if the write works whatever the key holds.
 bool ignores_old_value(const Operation& operation) {
   return operation.kind != OpKind::kModify || operation.modification == Modification::kDelete ||
@@ -448,10 +444,7 @@ class StagedKey::Write {
   /// Executes a string command, DEL or TTL change.
   Outcome change_value() {
     using Effect = Mutation::Effect;
-    const bool is_lock = acquires_lock(operation_) && !merges_counters(context_.keyspace);
-    // SET NX must see the key until it has expired by every node's clock.
-    const Resolution seen(*state_, context_.keyspace, operation_.key,
-                          is_lock ? context_.time.earliest_now_ms : now_ms_, *context_.resolve);
+    const Resolution seen(*state_, context_.keyspace, operation_.key, now_ms_, *context_.resolve);
     if (seen.is_open() && needs_old_value(operation_)) {
       return sibling_error(OutcomeCode::kConflict, 1, seen.living());
     }
@@ -460,11 +453,6 @@ class StagedKey::Write {
     const bool exists = old != nullptr;
     Mutation mutation = mutate(operation_, old, now_ms_, context_.limits);
     Outcome& outcome = mutation.outcome;
-    if (is_lock && !exists && operation_.expire_at_ms != 0 && operation_.expire_at_ms <= now_ms_) {
-      // This SET NX has an expiry time that has already passed. Report failure, so that the client
-      // does not believe that it holds a lock.
-      return {};
-    }
     const bool is_counter = has_counters_ && has_string_counter(*state_);
     bool changes_elements = false;
     if (mutation.effect == Effect::kRegister) {

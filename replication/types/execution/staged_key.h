@@ -10,23 +10,11 @@
 #include "replication/types/command.h"
 #include "replication/types/execution/read_reply.h"
 #include "replication/types/mutation.h"
+#include "replication/types/mutation_time.h"
 
 namespace kindred::types {
 
 struct ElementEdit;
-
-/// The times against which a read-modify-write checks expiry.
-struct MutationTime {
-  /// Assumes that there is no clock skew.
-  MutationTime(uint64_t now)
-      : now_ms(now), earliest_now_ms(now) {}  // NOLINT(google-explicit-constructor)
-  MutationTime(uint64_t now, uint64_t earliest) : now_ms(now), earliest_now_ms(earliest) {}
-
-  uint64_t now_ms;
-  /// A time that every node's clock has passed. SET NX uses it, so that a lock is never freed
-  /// early.
-  uint64_t earliest_now_ms;
-};
 
 /// Whether the state that a write starts from was read from a quorum of replicas (kQuorum) or from
 /// fewer (kPart). With fewer, the state may have missed a TTL change, so elements that look expired
@@ -60,7 +48,8 @@ struct StagingContext {
   /// Returns `expire_at_ms` or, if that is 0, the expiry time that the keyspace gives to new keys.
   uint64_t expiry_or_default(uint64_t expire_at_ms) const {
     const bool has_default = keyspace != nullptr && keyspace->ttl_ms != 0;
-    return expire_at_ms == 0 && has_default ? clock_ms() + keyspace->ttl_ms : expire_at_ms;
+    return expire_at_ms == 0 && has_default ? clock_ms() + time.ttl_margin_ms + keyspace->ttl_ms
+                                            : expire_at_ms;
   }
 };
 

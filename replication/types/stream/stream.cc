@@ -301,6 +301,7 @@ StreamGroup& StreamReader::group_of(std::string_view name) {
 }
 
 bool StreamReader::add(const Element& element) {
+  note_element();
   PackedDecoder name(element.name);
   PackedDecoder value(element.value);
   const auto kind = static_cast<Kind>(name.fixed<uint8_t>());
@@ -319,7 +320,6 @@ bool StreamReader::add(const Element& element) {
     metadata.last_id = std::max(metadata.last_id, value.fixed<StreamId>());
     metadata.entries_added = std::max(metadata.entries_added, value.fixed<uint64_t>());
     metadata.max_deleted_id = std::max(metadata.max_deleted_id, value.fixed<StreamId>());
-    stream_.exists = true;
     return name.at_end() && value.ok() && value.at_end();
   }
   if (kind > Kind::kPending) {
@@ -350,7 +350,6 @@ Stream StreamReader::finish(uint64_t length) {
   put_in_order(stream_.entries);
   stream_.length = std::max<uint64_t>(stream_.entries.size(), length);
   if (!stream_.entries.empty()) {
-    stream_.exists = true;
     StreamMetadata& metadata = stream_.metadata;
     metadata.last_id = std::max(metadata.last_id, stream_.entries.back().id);
     metadata.entries_added = std::max(metadata.entries_added, stream_.length);
@@ -391,6 +390,11 @@ void StreamIndex::read_metadata(StreamReader* reader) const {
   entries().take(1, /*from_end=*/true).for_each([&](const Element& entry) {
     reader->add(elements_.keep(*entry.stored));
   });
+  // A DEL that was concurrent with XCLAIM, for example, leaves only the records of a consumer. The
+  // key then still exists, so it is an empty stream.
+  if (!reader->has_elements() && elements_.index(Index::kPrimary).take(1).count() != 0) {
+    reader->note_element();
+  }
 }
 
 Stream StreamIndex::outline(bool with_first_entry) const {

@@ -106,6 +106,9 @@ class StreamReader {
  public:
   /// Returns false if the element is malformed.
   bool add(const Element& element);
+  /// Records that the stream has an element, which need not be added.
+  void note_element() { stream_.exists = true; }
+  bool has_elements() const { return stream_.exists; }
   /// If only some entries were added, `length` must be the number of all.
   [[nodiscard]] Stream finish(uint64_t length = 0);
 

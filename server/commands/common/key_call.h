@@ -25,6 +25,7 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
   const CommandSpec& spec() override { return *spec_; }
   types::Key& key() { return key_; }
   uint64_t now_ms() const { return key_.now_ms(); }
+  types::MutationTime time() const { return key_.time(); }
   uint32_t seed() const { return seed_; }
 
   resp::ReplyWriter& reply() { return reply_; }

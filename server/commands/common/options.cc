@@ -122,7 +122,7 @@ uint64_t read_timeout_seconds(ArgumentReader& args, uint64_t now_ms) {
   return args.is_ok() ? static_cast<uint64_t>(ms) : 0;
 }
 
-std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t now_ms) {
+std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, types::MutationTime time) {
   if (kind.in_seconds) {
     if (value > INT64_MAX / 1000 || value < INT64_MIN / 1000) {
       return std::nullopt;
@@ -130,7 +130,7 @@ std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t no
     value *= 1000;
   }
   if (!kind.is_absolute) {
-    const auto now = static_cast<int64_t>(now_ms);
+    const auto now = static_cast<int64_t>(time.now_ms + (value > 0 ? time.ttl_margin_ms : 0));
     if (value > INT64_MAX - now) {
       return std::nullopt;
     }
@@ -139,9 +139,9 @@ std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t no
   return value;
 }
 
-uint64_t read_expiry(ArgumentReader& args, TimeArgument kind, uint64_t now_ms) {
+uint64_t read_expiry(ArgumentReader& args, TimeArgument kind, types::MutationTime time) {
   const int64_t value = args.integer();
-  const std::optional<int64_t> at_ms = value > 0 ? absolute_ms(value, kind, now_ms) : std::nullopt;
+  const std::optional<int64_t> at_ms = value > 0 ? absolute_ms(value, kind, time) : std::nullopt;
   if (!at_ms) {
     args.fail(invalid_expire_error(args.spec()));
   }

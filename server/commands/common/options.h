@@ -151,9 +151,10 @@ inline constexpr Keyword<TimeArgument> kExpiryWords[] = {
     {"ex", kTtlInSeconds}, {"px", kTtlInMs}, {"exat", kUnixTimeInSeconds}, {"pxat", kUnixTimeInMs}};
 
 /// Converts `value` to Unix milliseconds. Returns nullopt on overflow.
-[[nodiscard]] std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t now_ms);
+[[nodiscard]] std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind,
+                                                 types::MutationTime time);
 
 /// Reads the positive expiry argument of SET, SETEX, GETEX or DPUT as Unix milliseconds.
-uint64_t read_expiry(ArgumentReader& args, TimeArgument kind, uint64_t now_ms);
+uint64_t read_expiry(ArgumentReader& args, TimeArgument kind, types::MutationTime time);
 
 }  // namespace kindred::commands

@@ -7,6 +7,7 @@
 #include "protocol/command/errors.h"
 #include "replication/types/execution/fingerprint.h"
 #include "server/commands/common/async.h"
+#include "server/commands/common/replies.h"
 #include "server/session/call.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/ring_view.h"
@@ -40,8 +41,14 @@ void run_discard(Call& call) {
 // --- WATCH, which records a fingerprint of each key for EXEC to compare ---
 
 Async<> watch_keys(Call& call) {
+  const session::StoreGateway& gateway = call.hub().gateway();
   std::vector<Operation> reads;
+  std::vector<session::WatchedKey> watched;
   for (size_t i = 1; i < call.arg_count(); ++i) {
+    const KeyRef key = call.key(i);
+    watched.push_back({.database = key.database,
+                       .name = std::string(key.key),
+                       .pin = call.hub().counters().watched_names.add(key.key)});
     reads.push_back(call.operation(OpKind::kRead, i));
     reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
   }
@@ -50,8 +57,13 @@ Async<> watch_keys(Call& call) {
     co_return;
   }
   for (size_t i = 0; i < outcomes.size(); ++i) {
-    call.session().watches().add(call.key(i + 1),
-                                 types::version_fingerprint(outcomes[i], call.now_ms()));
+    session::WatchedKey& key = watched[i];
+    key.version_fingerprint =
+        types::version_fingerprint(outcomes[i], time_of(outcomes[i], call.now_ms()));
+    key.database_id = gateway.layout().id_of(key.database);
+    key.slot = gateway.layout().client_key(key.database, key.name).slot;
+    key.swaps = gateway.swaps_of(key.database);
+    call.session().watches().add(std::move(key));
   }
   call.reply().ok();
 }
@@ -239,6 +251,12 @@ std::vector<size_t> build_exec_request(session::Session& session, session::Queue
   input->request.is_transaction = true;
   input->request.needs_overlay = plan.needs_overlay;
   input->request.traces = plan.changes_tracking;
+  // The leader can check the keys on both sides of one SWAPDB, but not what lay between two.
+  if (std::ranges::any_of(session.watches().all(), [&](const session::WatchedKey& key) {
+        return session.hub().gateway().swaps_of(key.database) > key.swaps + 1;
+      })) {
+    session.watches().invalidate();
+  }
   input->request.watched = session.watches().take();
   input->request.commands.reserve(plan.commands.size());
   std::vector<size_t> positions;

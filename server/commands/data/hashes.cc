@@ -161,7 +161,7 @@ class FieldCommand {
     args_.require(args_.left() > 0, "ERR missing expire time");
     const int64_t given = args_.integer();
     args_.require(given >= 0, "ERR invalid expire time, must be >= 0");
-    time = absolute_ms(given, kind, call_.now_ms()).value_or(INT64_MAX);
+    time = absolute_ms(given, kind, call_.time()).value_or(INT64_MAX);
     if (time > kFieldTimeArgumentMax) {
       args_.fail(invalid_expire_error(call_.spec()));
     }

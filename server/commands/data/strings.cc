@@ -63,7 +63,7 @@ StringOptions read_string_options(Call& call, ArgumentReader& args) {
     }
   }
   if (expiry) {
-    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, call.now_ms());
+    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, call.time());
   }
   return options;
 }
@@ -332,7 +332,7 @@ void run_setex(Call& call) {
   ArgumentReader args(call, 2);
   Operation operation = call.operation(OpKind::kSet);
   operation.expire_at_ms = read_expiry(
-      args, call.spec().id == CommandId::kSetex ? kTtlInSeconds : kTtlInMs, call.now_ms());
+      args, call.spec().id == CommandId::kSetex ? kTtlInSeconds : kTtlInMs, call.time());
   operation.value = Value::borrowed(args.next());
   if (!args.failed()) {
     call.submit(operation, render_ok);

@@ -297,8 +297,7 @@ void run_restore(Call& call) {
   ArgumentReader args(call, 4);
   const RestoreOptions options = read_restore_options(args);
   const int64_t ttl_ms = args.at(2).integer();
-  const auto at_ms =
-      absolute_ms(ttl_ms, options.absolute ? kUnixTimeInMs : kTtlInMs, call.now_ms());
+  const auto at_ms = absolute_ms(ttl_ms, options.absolute ? kUnixTimeInMs : kTtlInMs, call.time());
   args.require(ttl_ms >= 0 && at_ms, "ERR Invalid TTL value, must be >= 0");
   if (args.failed()) {
     return;

@@ -133,7 +133,7 @@ void run_expire(Call& call) {
   }
   const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
                           .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
-  const auto at_ms = absolute_ms(given, kind, call.now_ms());
+  const auto at_ms = absolute_ms(given, kind, call.time());
   if (!at_ms) {
     return call.error(invalid_expire_error(call.spec()));
   }

@@ -145,7 +145,7 @@ std::optional<VersionOptions> version_options(Call& call, size_t first) {
       options.field = args.next();
     } else if (const auto kind = args.take(kExpiryWords, 1)) {
       args.require(is_put && options.expire_at_ms == 0 && !options.keeps_ttl);
-      options.expire_at_ms = read_expiry(args, *kind, call.now_ms());
+      options.expire_at_ms = read_expiry(args, *kind, call.time());
     } else if (is_put && options.expire_at_ms == 0 && args.take("keepttl")) {
       options.keeps_ttl = true;
     } else if (is_get && args.take("withmeta")) {

@@ -298,7 +298,8 @@ int64_t LocalReporter::clock_offset_ms() const {
   if (others.size() != 1 || !others.front().clock) {
     return sources_.membership.clock_offset_ms();
   }
-  const auto [difference_ms, uncertainty_ms] = *others.front().clock;
+  const int64_t difference_ms = others.front().clock->difference_ms;
+  const int64_t uncertainty_ms = others.front().clock->uncertainty_ms;
   return difference_ms - std::clamp(difference_ms, -uncertainty_ms, uncertainty_ms);
 }
 

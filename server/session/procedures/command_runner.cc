@@ -156,6 +156,10 @@ class LeaderProcedure final : public Procedure {
     const colocation::KeyLayout& layout = hub_.gateway().layout();
     for (const WatchedKey& key : request_.watched) {
       visit(layout.client_key(key.database, key.name));
+      if (layout.id_of(key.database) != key.database_id) {
+        visit(layout.client_key(hub_.gateway().cluster()->database(key.database_id).number,
+                                key.name));
+      }
     }
     for (const ProcedureCommand& command : request_.commands) {
       command.for_each_key(layout, visit);

@@ -187,9 +187,23 @@ bool KeyAccess::declare(const KeyRef& key) {
 }
 
 bool KeyAccess::is_unchanged(const WatchedKey& watched) {
-  const auto full =
-      open_full_key(hub_.gateway().layout().client_key(watched.database, watched.name));
-  return full && keys_->fingerprint(*full) == watched.version_fingerprint;
+  const colocation::KeyLayout& layout = hub_.gateway().layout();
+  const auto fingerprint_in = [&](uint8_t database) {
+    const auto full = open_full_key(layout.client_key(database, watched.name));
+    return full ? keys_->fingerprint(*full) : UINT64_MAX;
+  };
+  const bool existed = types::shows_existing_key(watched.version_fingerprint);
+  uint8_t database = watched.database;
+  if (layout.id_of(database) != watched.database_id) {
+    // As in Redis, SWAPDB changes a key that exists in either database.
+    if (existed || types::shows_existing_key(fingerprint_in(database))) {
+      return false;
+    }
+    database = hub_.gateway().cluster()->database(watched.database_id).number;
+  }
+  // A key migration leaves behind the tombstone that would show an undone change.
+  return (existed || layout.client_key(database, watched.name).slot == watched.slot) &&
+         types::is_unchanged(watched.version_fingerprint, fingerprint_in(database));
 }
 
 void KeyAccess::count_key(const KeyRef& key) {

@@ -41,9 +41,14 @@ struct WatchedKey {
   uint8_t database = 0;
   std::string name;
   uint64_t version_fingerprint = 0;
+  DatabaseId database_id = 0;  // This and `slot` say where the key was stored.
+  uint16_t slot = 0;
+  // The remaining fields stay at the client's node.
+  uint64_t swaps = 0;              // See StoreGateway::swaps_of().
+  std::shared_ptr<void> pin = {};  // See WatchedNames.
 
   static void fields(auto& io, auto& self) {
-    io(self.database, self.name, self.version_fingerprint);
+    io(self.database, self.name, self.version_fingerprint, self.database_id, self.slot);
   }
 };
 

@@ -11,6 +11,7 @@
 
 #include "protocol/command/command_spec.h"
 #include "replication/ports/operation.h"
+#include "replication/types/execution/fingerprint.h"
 #include "server/access/user.h"
 #include "server/session/command_traits.h"
 #include "server/session/procedures/procedure_messages.h"
@@ -135,11 +136,13 @@ class Watches {
  public:
   bool empty() const { return watched_.empty(); }
   /// Watches a key. A key that is already watched keeps its first fingerprint.
-  void add(const KeyRef& key, uint64_t version_fingerprint) {
-    if (names_.emplace(key.database, key.key).second) {
-      watched_.push_back({key.database, std::string(key.key), version_fingerprint});
+  void add(WatchedKey key) {
+    if (names_.emplace(key.database, key.name).second) {
+      watched_.push_back(std::move(key));
     }
   }
+  /// Makes the next EXEC fail. There must be a watched key.
+  void invalidate() { watched_.front().version_fingerprint = types::kChangedFingerprint; }
   const std::vector<WatchedKey>& all() const { return watched_; }
   void clear() { take(); }
   /// Removes and returns all watched keys. References to the elements stay valid.

@@ -166,6 +166,8 @@ class NodeService {
   virtual bool serves_any_key() = 0;
 
   virtual uint64_t cluster_now_ms() = 0;
+  /// See membership::ClusterClock::error_ms().
+  virtual uint64_t clock_error_ms() { return 0; }
   /// Returns the monotonic time as the event loop last read it. It stands still during a command.
   virtual uint64_t mono_us() = 0;
   /// Reads the same clock again, which is slower.

@@ -33,6 +33,10 @@ void StoreGateway::refresh(const std::function<void()>& on_flush) {
                               before->databases != cluster_->databases)) {
       on_flush();
     }
+    for (unsigned id = 0; id < kDatabases; ++id) {
+      const uint8_t number = cluster_->database(static_cast<DatabaseId>(id)).number;
+      swaps_[number] += layout().id_of(number) != id ? 1 : 0;
+    }
     router_.set_cluster(cluster_);
     has_several_sites_ = std::ranges::any_of(cluster_->members, [this](const auto& member) {
       return member.datacenter != cluster_->members.front().datacenter;
@@ -60,10 +64,12 @@ bool StoreGateway::has_local_scope(const KeyRef& key) const {
 
 void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
                           const Operation& operation) {
-  if (wanted_changes() == 0 && router_.try_bypass(operation)) {
-    return service_->submit(token, operation);
-  }
   Operation noted = operation;
+  // A procedure checks the layout itself, and WAIT concerns the data that was written.
+  if (operation.modification != Modification::kProcedure &&
+      (operation.kind == OpKind::kRead || is_write(operation.kind))) {
+    noted.database = operation.key.database;
+  }
   if (const uint32_t wanted = wanted_changes(); wanted != 0) {
     notifications_.note_submitted(wanted, token, spec, operation,
                                   {client_id, overlaps_read_quorum(operation)}, now_ms_);

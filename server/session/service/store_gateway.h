@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -42,6 +43,8 @@ class StoreGateway final : private colocation::RoutePorts {
   }
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
+  /// Returns how many times refresh() has seen SWAPDB give this number to another database.
+  uint64_t swaps_of(uint8_t database) const { return swaps_[database]; }
   /// Returns the number of databases that this node's clients can select.
   uint32_t database_count() const { return settings_.databases; }
   bool ready() const { return ready_; }
@@ -103,6 +106,7 @@ class StoreGateway final : private colocation::RoutePorts {
   NodeService* service_ = nullptr;
   std::shared_ptr<const membership::ClusterConfig> cluster_;
   uint64_t config_changes_ = 0;
+  std::array<uint64_t, kDatabases> swaps_{};
   uint64_t now_ms_ = 0;
   bool ready_ = false;
   bool has_several_sites_ = false;

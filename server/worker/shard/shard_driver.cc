@@ -257,6 +257,10 @@ void ShardDriver::update_bootstrap_count() {
   }
 }
 
+bool ShardDriver::is_watched(const KeyRef& key) {
+  return state_.shared.sessions.watched_names.contains(key_name(key.key));
+}
+
 void ShardDriver::request_cluster_config(NodeId holder) {
   mail_.post_to_main(
       [&events = state_.node.replicas, holder] { events.fetch_config_from(holder); });

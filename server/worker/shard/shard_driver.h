@@ -146,6 +146,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void reply_repair(RepairToken token, const RepairReport& report) override;
   void request_cluster_config(NodeId holder) override;
+  bool is_watched(const KeyRef& key) override;
   void replicas_changed() override;
   [[nodiscard]] bool resolve(std::string_view resolver, const KeyRef& key,
                              std::span<const std::string_view> values,

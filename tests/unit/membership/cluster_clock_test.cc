@@ -23,38 +23,50 @@ std::vector<ClockReading> readings(const std::vector<int64_t>& differences_ms,
   return all;
 }
 
-uint32_t error_ms_of(const std::vector<int64_t>& differences_ms, int64_t uncertainty_ms = 0) {
+/// A running peer whose wall clock and cluster time are this far ahead of our wall clock.
+ClockReading running(int64_t wall_ms, int64_t cluster_ms, int64_t uncertainty_ms = 0) {
+  return {wall_ms, uncertainty_ms, {cluster_ms - wall_ms, /*is_set=*/true}};
+}
+
+TEST(ClusterClock, ARestartedNodeAdoptsTheTimeOfItsOnlyPeer) {
+  for (const int64_t peer_ms : {-60'000, 60'000}) {
+    ClusterClock clock;
+    clock.end_heartbeat(std::vector{running(peer_ms, peer_ms)}, 3);
+    EXPECT_TRUE(clock.is_set());
+    EXPECT_EQ(clock.offset_ms(), peer_ms);
+    EXPECT_EQ(clock.error_ms(), 0U);
+  }
+}
+
+TEST(ClusterClock, ARunningNodeIgnoresARestartedPeer) {
+  for (const int64_t peer_ms : {-60'000, 60'000}) {
+    ClusterClock clock;
+    clock.end_heartbeat(readings({0, 0}), 3);
+    EXPECT_FALSE(clock.end_heartbeat(readings({peer_ms}), 3));
+    EXPECT_EQ(clock.error_ms(), 0U);
+  }
+}
+
+TEST(ClusterClock, UndecidedNodesTakeTheEarlierTimeAndProlongTtls) {
+  for (const int64_t peer_ms : {-60'000, 60'000}) {
+    ClusterClock clock;
+    clock.end_heartbeat(readings({peer_ms}), 3);
+    EXPECT_EQ(clock.offset_ms(), std::min<int64_t>(0, peer_ms));
+    EXPECT_EQ(clock.error_ms(), 60'000U);
+    EXPECT_EQ(clock.claim(), ClockClaim()) << "a guess is neither saved nor passed on";
+    clock.end_heartbeat(readings({peer_ms, 0}), 3);
+    EXPECT_TRUE(clock.is_set());
+    EXPECT_EQ(clock.offset_ms(), 0);
+    EXPECT_EQ(clock.error_ms(), 0U);
+  }
+}
+
+TEST(ClusterClock, TtlsAllowForAPeerThatIsAheadBeyondTheNetworkDelay) {
   ClusterClock clock;
-  clock.end_heartbeat(readings(differences_ms, uncertainty_ms), differences_ms.size() + 1);
-  return clock.error_ms();
-}
-
-TEST(ClusterClock, OneWrongClockAmongThreeOrMoreIsNoError) {
-  EXPECT_EQ(error_ms_of({0, 60'000}), 0U);
-  EXPECT_EQ(error_ms_of({60'000, 60'000}), 0U) << "this one";
-  EXPECT_EQ(error_ms_of({0, 0, -60'000}), 0U);
-  EXPECT_EQ(error_ms_of({0, 0, 0, 60'000}), 0U);
-}
-
-TEST(ClusterClock, ErrorBoundCoversAnyMajoritysMedian) {
-  EXPECT_EQ(error_ms_of({-900, -300, 200, 700}), 300U);
-  EXPECT_EQ(error_ms_of({400}), 400U) << "each of two goes by its own";
-  EXPECT_EQ(error_ms_of({3'600'000}), ClusterClock::kErrorMsMax);
-}
-
-TEST(ClusterClock, SlowAnswersAreNoError) {
-  EXPECT_EQ(error_ms_of({-90, -80, 70, 60}, /*uncertainty_ms=*/100), 0U);
-}
-
-TEST(ClusterClock, ErrorBoundDecaysAtTheSlewRate) {
-  ClusterClock clock;
-  clock.end_heartbeat(readings({0, 0}), 3);
-  clock.end_heartbeat(readings({2'000, 2'000}), 3);
-  EXPECT_EQ(clock.error_ms(), 2'000U) << "it has jumped";
-  clock.end_heartbeat({}, 3);
-  EXPECT_EQ(clock.error_ms(), 2'000U) << "nothing is known";
-  clock.end_heartbeat(readings({2'000, 2'000}), 3);
-  EXPECT_EQ(clock.error_ms(), 2'000 - ClusterClock::kSlewMsMax);
+  clock.end_heartbeat(std::vector{running(0, 0), running(0, 90, /*uncertainty_ms=*/100)}, 3);
+  EXPECT_EQ(clock.error_ms(), 0U);
+  clock.end_heartbeat(std::vector{running(0, 0), running(0, 400, /*uncertainty_ms=*/100)}, 3);
+  EXPECT_EQ(clock.error_ms(), 300U);
 }
 
 TEST(ClusterClock, JumpsOnceThenSlews) {
@@ -118,8 +130,8 @@ TEST_F(WrongClock, FollowsTheOthersAndSaysSo) {
   EXPECT_LE(std::abs(error_ms(0)), 5);
   EXPECT_LE(std::abs(error_ms(1)), 5);
   EXPECT_LE(std::abs(error_ms(2)), 5);
-  EXPECT_TRUE(world_.has_logged(0, "ms off the median"));
-  EXPECT_FALSE(world_.has_logged(1, "ms off the median"));
+  EXPECT_TRUE(world_.has_logged(0, "ms off the cluster's time"));
+  EXPECT_FALSE(world_.has_logged(1, "ms off the cluster's time"));
 }
 
 TEST_F(WrongClock, KeepsItsOffsetOverARestartAlone) {
@@ -139,11 +151,16 @@ TEST_F(WrongClock, ClusterTimeIsStableWhenTheClockIsCorrected) {
   EXPECT_LE(std::abs(world_.disk(0)->clock_offset_ms), 5);
 }
 
-TEST_F(WrongClock, AllFollowOnceMostClocksWereSet) {
+TEST_F(WrongClock, TimeJumpsOnlyOnceAllClocksWereSet) {
   world_.set_clock_ahead_ms(1, 3'600'000);
-  world_.run_ms(2'000);
+  world_.run_ms(4'000);
   for (std::size_t node = 0; node < 3; ++node) {
-    EXPECT_LE(std::abs(error_ms(node) - 3'600'000), 5);
+    EXPECT_LE(std::abs(error_ms(node)), 20) << "it follows the third clock";
+  }
+  world_.set_clock_ahead_ms(2, 3'600'000);
+  world_.run_ms(4'000);
+  for (std::size_t node = 0; node < 3; ++node) {
+    EXPECT_LE(std::abs(error_ms(node)), 5) << "it still does";
   }
 }
 
@@ -158,13 +175,13 @@ TEST(ClusterClock, OnePeerCorrectsItAfterSuspend) {
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
-TEST(ClusterClock, UsesTheWallClockWithFewerThanThreeMembers) {
+TEST(ClusterClock, UsesTheWallClockWhenAlone) {
   ClusterClock clock;
   const auto others = readings({0, 0});
   clock.end_heartbeat(others, 3);
   clock.follow({0, 10'000}, 3);
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 10'000u);
-  clock.follow({0, 10'000}, 2);
+  clock.follow({0, 10'000}, 1);
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
@@ -229,8 +246,16 @@ TEST_F(ClockReadinessTest, AtTheEndOfARoundWithoutOneThatHangs) {
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 
-TEST_F(ClockReadinessTest, AfterTwoSecondsWhenTooFewAnswer) {
+TEST_F(ClockReadinessTest, FromOneRunningPeer) {
   form(3);
+  world_.crash(2);
+  EXPECT_LE(ms_until_known({2}), 30U);
+  EXPECT_LE(std::abs(error_ms()), 5);
+}
+
+TEST_F(ClockReadinessTest, AfterTwoSecondsWhenNobodyAnswers) {
+  form(3);
+  world_.crash(1);
   world_.crash(2);
   const uint64_t waited_ms = ms_until_known();
   EXPECT_GE(waited_ms, 2'000U);
@@ -240,9 +265,10 @@ TEST_F(ClockReadinessTest, AfterTwoSecondsWhenTooFewAnswer) {
   EXPECT_TRUE(world_.run_until([&] { return std::abs(error_ms()) <= 5; }, 1'000));
 }
 
-TEST_F(ClockReadinessTest, AtOnceWhenTwoMembersCannotOutvoteAWrongClock) {
+TEST_F(ClockReadinessTest, FromTheOtherOfTwoMembers) {
   form(2);
-  EXPECT_EQ(ms_until_known(), 0U);
+  EXPECT_LE(ms_until_known(), 30U);
+  EXPECT_LE(std::abs(error_ms()), 5);
 }
 
 }  // namespace

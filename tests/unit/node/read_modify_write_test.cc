@@ -99,30 +99,35 @@ TEST(ReadModifyWrite, RefusalsChangeNothing) {
   EXPECT_EQ(node.ports.held("k"), number(node, "no number"));
 }
 
-// Each clock may be off by 10 ms, so a client may still hold the lock 20 ms after it expires.
-TEST(ReadModifyWrite, LockIsFreeOnceExpiredOnEveryClock) {
+TEST(ReadModifyWrite, LockIsFreeOnceExpired) {
   Node node({1});
   Operation take = set_if_absent("mine");
   take.expire_at_ms = node.now.cluster_ms + 100;
   EXPECT_TRUE(node.outcome(node.submit(take)).applied);
   const Operation other = set_if_absent("other");
-  node.now.cluster_ms += 115;
+  node.now.cluster_ms += 99;
   EXPECT_FALSE(node.outcome(node.submit(other)).applied);
-  node.now.cluster_ms += 10;
+  node.now.cluster_ms += 1;
   EXPECT_TRUE(node.outcome(node.submit(other)).applied);
 }
 
-TEST(ReadModifyWrite, ALockWaitsForClocksThatWereFoundToBeOff) {
+TEST(ReadModifyWrite, AKeyThatAReadSawExpiredStaysExpiredWhenTheClockGoesBack) {
   Node node({1});
-  node.shard().set_measured_clock_error(400);
   Operation take = set_if_absent("mine");
   take.expire_at_ms = node.now.cluster_ms + 100;
   EXPECT_TRUE(node.outcome(node.submit(take)).applied);
-  const Operation other = set_if_absent("other");
-  node.now.cluster_ms += 895;
-  EXPECT_FALSE(node.outcome(node.submit(other)).applied);
-  node.now.cluster_ms += 10;
-  EXPECT_TRUE(node.outcome(node.submit(other)).applied);
+  Operation read;
+  read.key = take.key;
+  const auto is_found = [&] {
+    const Outcome outcome = node.outcome(node.submit(read));
+    return outcome.state.has_live_sibling(outcome.read_ms);
+  };
+  EXPECT_TRUE(is_found());
+  node.now.cluster_ms += 100;
+  EXPECT_FALSE(is_found());
+  node.now.cluster_ms -= 90;
+  EXPECT_FALSE(is_found());
+  EXPECT_TRUE(node.outcome(node.submit(set_if_absent("other"))).applied);
 }
 
 // A version of the expired counter on a replica that was not read must not reappear.

@@ -54,5 +54,21 @@ TEST(VersionFingerprint, ChangesIfAValueExpires) {
             version_fingerprint(expired("v"), kNowMs + 1));
 }
 
+TEST(VersionFingerprint, AMissingKeyChangesByAWriteButNotByReaping) {
+  State deleted;
+  apply_register(deleted, {12, 1}, nullptr);
+  const uint64_t tombstone = version_fingerprint(deleted, kNowMs);
+  EXPECT_TRUE(is_unchanged(tombstone, version_fingerprint(missing(), kNowMs)));
+  EXPECT_FALSE(is_unchanged(version_fingerprint(missing(), kNowMs), tombstone));
+  EXPECT_FALSE(is_unchanged(tombstone, version_fingerprint(live("v"), kNowMs)));
+
+  Outcome reaped_here;
+  note_reaped(/*round=*/13, &reaped_here);
+  EXPECT_TRUE(is_unchanged(version_fingerprint(reaped_here, kNowMs), tombstone));
+  apply_register(deleted, {14, 1}, nullptr);
+  EXPECT_FALSE(
+      is_unchanged(version_fingerprint(reaped_here, kNowMs), version_fingerprint(deleted, kNowMs)));
+}
+
 }  // namespace
 }  // namespace kindred::mutation_test

@@ -72,7 +72,7 @@ class RandomHistory {
 
   void run_batch() {
     now_ms_ += random_() % 10;
-    context_.time = MutationTime(now_ms_, now_ms_ - 20);
+    context_.time = now_ms_;
     context_.stamp_above = stamp_at_ms(now_ms_ - 10 + random_() % 30);
     context_.actor = random_() % 8 == 0 ? kLeader + random_() % 3 : context_.actor;
     const StagedKey base = key_;
@@ -235,17 +235,16 @@ TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
   }
 }
 
-TEST(StagedKey, LockIsHeldUntilEveryClockHasPassedItsTtl) {
+TEST(StagedKey, LockIsHeldExactlyUntilItsExpiry) {
   StagedKey key;
   StagingContext context = context_at();
   const auto lock = [&](uint64_t until_ms) {
     return key.run(command(Modification::kSet, until_ms, op_flag::kIfAbsent), context).applied;
   };
-  EXPECT_FALSE(lock(kNowMs));
   EXPECT_TRUE(lock(kNowMs + 10));
-  context.time = MutationTime(kNowMs + 20, kNowMs + 9);
+  context.time = kNowMs + 9;
   EXPECT_FALSE(lock(kNowMs + 100));
-  context.time.earliest_now_ms = kNowMs + 10;
+  context.time = kNowMs + 10;
   EXPECT_TRUE(lock(kNowMs + 100));
 }
 
