@@ -34,7 +34,7 @@
   X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
   X(leaderless_incr, "INCR runs without a leader during a network partition")                      \
   X(leaderless_set_nx, "SET NX runs without a leader during a network partition")                  \
-  X(lock_free_by_own_clock, "SET NX treats a key as expired without allowing for clock error")     \
+  X(expiry_not_recorded, "a key that a command saw as expired returns when the clock goes back")   \
   X(collection_deleted_by_timestamp, "DEL of a hash removes elements that it did not see")         \
   X(expired_elements_return, "an expired hash's elements return when it is written again")         \
   X(expiry_outlives_elements, "a hash that was emptied keeps its expiry")                          \
