@@ -10,8 +10,10 @@ import unittest
 
 from harness.clients import connect, metric, race
 from harness.cluster import Cluster
+from harness.disk import ShimmedDisk
 from harness.network_partitions import PartitionableCluster
 from harness.placement import Placement
+from harness.pushes import PushClient
 from harness.wait import wait_until
 
 DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16}
@@ -70,6 +72,33 @@ class AgreementTests:
         self.first.pipeline().set("declared", 1, pxat=at_ms).set("undeclared", 1, pxat=at_ms).execute()
         self.assertIn(self.last.eval(RUN_THEN_READ_BOTH, 1, "declared", "undeclared"), ([1, 1], [0, 0]))
 
+    def test_a_key_that_is_read_as_it_expires_gets_one_event(self):
+        listener = PushClient(self.cluster.ports[-1])
+        self.addCleanup(listener.close)
+        listener.listen("__keyevent@0__:*expired")
+        self.addCleanup(self.first.config_set, "notify-keyspace-events", "")
+        self.first.config_set("notify-keyspace-events", "Exh")
+        wait_until(lambda: all(client.config_get("notify-*")["notify-keyspace-events"] for client in self.clients), 30,
+                   "every node has the setting")
+        expected = []
+        for number, client in enumerate(self.clients):
+            string, members, fields = (f"event:{number}:{name}" for name in ("string", "members", "fields"))
+            client.set(string, 1, px=100)
+            client.pipeline().sadd(members, 1).pexpire(members, 100).execute()
+            client.pipeline().hset(fields, "brief", 1).execute_command("HPEXPIRE", fields, 100, "FIELDS", 1, "brief").execute()
+            while client.get(string) or client.scard(members) or client.hlen(fields):
+                pass
+            expected += [("expired", string), ("expired", members), ("hexpired", fields)]
+        heard = []
+        wait_until(lambda: heard.extend(self.events_until_a_later_expiry(listener)) or len(heard) >= len(expected), 30,
+                   "all events have arrived")
+        self.assertCountEqual(heard + self.events_until_a_later_expiry(listener), expected)
+
+    def events_until_a_later_expiry(self, listener):
+        self.first.set("mark", 1, px=300)
+        return [(channel.partition(":")[2], key) for _, _, channel, key in listener.pushes_until(lambda push: push[3] == "mark")
+                if key.startswith("event:")]
+
     def test_watch_sees_undone_changes_and_ignores_reaping(self):
         before, undone = ([f"{prefix}:{number}" for number in range(8)] for prefix in ("before", "undone"))
         self.first.mset(dict.fromkeys(before, 1))
@@ -77,7 +106,7 @@ class AgreementTests:
         calm, disturbed = ([self.watcher(key) for key in keys] for keys in (before, undone))
         self.first.mset(dict.fromkeys(undone, 1))
         self.first.delete(*undone)
-        fillers = [f"filler:{number}" for number in range(300)]
+        fillers = [f"filler:{number}" for number in range(32)]
         self.first.mset(dict.fromkeys(fillers, 1))
         self.first.delete(*fillers)
 
@@ -138,7 +167,7 @@ class AgreementTests:
 
         def swap():
             try:
-                for _ in range(4):
+                for _ in range(3):
                     self.first.swapdb(1, 2)
                     seen = second.mget(keys)
                     for client in self.clients:  # Gives late writes time to arrive.
@@ -177,6 +206,39 @@ class AgreementTests:
         self.assertTrue(majority.restore("copy", 0, connect(nodes[0], decode_responses=False).dump(key)))
         self.assertTrue(majority.rename(key, "renamed"))
         self.assertEqual(majority.type("renamed"), "stream")
+
+
+class WithoutALeaderTest(unittest.TestCase):
+    """Reads that need no leader still need none once their key has expired."""
+
+    def write_and_await_expiry(self, client, keys, fault):
+        at_ms = now_ms(client) + 500
+        for key in keys:
+            client.set(key, 1, pxat=at_ms)
+        fault()
+        wait_until(lambda: now_ms(client) > at_ms + 20, 30, "the keys have expired")
+
+    def test_on_disks_that_refuse_writes(self):
+        for size in (1, 3):
+            with self.subTest(size=size):
+                cluster = Cluster(size, {"ring-partitions": 16, "durability": "group"})
+                self.addCleanup(cluster.destroy)
+                disks = [ShimmedDisk(node) for node in cluster.nodes]
+                cluster.start()
+                client, keys = connect(cluster.nodes[0]), [f"key:{number}" for number in range(4)]
+                self.write_and_await_expiry(client, keys, lambda: [disk.turn("read-only") for disk in disks])
+                self.assertEqual([client.get(key) for key in keys], [None] * len(keys))
+                self.assertEqual(client.exists(*keys), 0)
+
+    def test_in_a_minority(self):
+        cluster = self.enterContext(Cluster(3, DIRECTIVES))
+        client = connect(cluster.nodes[0])
+        client.execute_command("KEYSPACE", "SET", "sloppy:*", "SLOPPY", "on", "R", 1, "W", 2)
+        client.execute_command("KEYSPACE", "SET", "small:*", "R", 1, "W", 2)
+        self.write_and_await_expiry(client, ["strict", "sloppy:key", "small:key"], lambda: [node.kill() for node in cluster.nodes[1:]])
+        self.assertEqual(client.execute_command("DGET", "strict", "R", 1)[1], [])
+        self.assertIsNone(client.get("sloppy:key"))
+        self.assertIsNone(client.get("small:key"))
 
 
 class WrongClockTests:

@@ -43,13 +43,20 @@ const ClockReading* keeper_of_time(std::span<const ClockReading> all) {
   return set.empty() ? nullptr : set[(set.size() - 1) / 2];
 }
 
-/// Returns whether the wall clocks overrule the running cluster time. Small corrections always do,
-/// but a jump would end TTLs early, so it needs every clock to contradict that time.
-bool overrules(std::span<const ClockReading> all, int64_t median_ms, int64_t running_ms) {
-  const auto is_near = [running_ms](int64_t clock_ms) {
-    return std::abs(clock_ms - running_ms) <= ClusterClock::kJumpMs;
-  };
-  return is_near(median_ms) || std::ranges::none_of(all, is_near, &ClockReading::difference_ms);
+/// Returns the wall clock that overrules the running cluster time, if any. The median does if it is
+/// near. A jump would end TTLs early, so it needs all clocks to be far off in the same direction,
+/// and goes forward only to the earliest of them.
+std::optional<int64_t> overruling_clock(std::span<const ClockReading> all, int64_t median_ms,
+                                        int64_t running_ms) {
+  const auto [earliest, latest] = std::ranges::minmax(all, {}, &ClockReading::difference_ms);
+  if (earliest.difference_ms > running_ms + ClusterClock::kJumpMs) {
+    return earliest.difference_ms;
+  }
+  if (latest.difference_ms < running_ms - ClusterClock::kJumpMs ||
+      std::abs(median_ms - running_ms) <= ClusterClock::kJumpMs) {
+    return median_ms;
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -61,15 +68,18 @@ bool ClusterClock::end_heartbeat(std::span<const ClockReading> readings, std::si
   }
   std::vector<ClockReading> all(readings.begin(), readings.end());
   all.push_back({.claim = claim()});
-  const std::optional<int64_t> median_ms = median_clock(all, member_count);
   const ClockReading* const keeper = keeper_of_time(all);
+  std::optional<int64_t> wall_ms = median_clock(all, member_count);
+  if (wall_ms && keeper != nullptr) {
+    wall_ms = overruling_clock(all, *wall_ms, keeper->claimed_ms());
+  }
   const auto [earliest, latest] = std::ranges::minmax(all, {}, &ClockReading::claimed_ms);
   const int64_t before_ms = setting_.offset_ms;
   const bool was_set = std::exchange(is_set_, true);
 
   int64_t target_ms = earliest.claimed_ms();
-  if (median_ms && (keeper == nullptr || overrules(all, *median_ms, keeper->claimed_ms()))) {
-    target_ms = *median_ms;
+  if (wall_ms) {
+    target_ms = *wall_ms;
   } else if (keeper != nullptr) {
     // Two members that followed each other's measuring errors would drift.
     const bool is_equal =

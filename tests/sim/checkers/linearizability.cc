@@ -157,10 +157,6 @@ bool Search::apply(const Call& call, const Effect& effect, Cell& cell) const {
       apply_ttl(cell, call, effect.ttl_us);
       return true;
     case Effect::Kind::kSetAbsent:
-      if (!is_there && is_known && effect.returned == 0) {
-        // SET NX may fail on a missing key if its own TTL ran out before it was executed.
-        return effect.ttl_us != 0 && call.began_us + effect.ttl_us <= call.ended_us + error_us_;
-      }
       if (!is_there) {
         set(cell, effect.value);
         apply_ttl(cell, call, effect.ttl_us);

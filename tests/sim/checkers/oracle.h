@@ -194,16 +194,16 @@ class Oracle {
 
   /// Returns the largest possible error of a node's cluster clock.
   uint64_t clock_error_ms_max() const;
-  /// Records a node's measured clock error. The node keeps expired locks for twice that time.
+  /// Records a node's measured clock error. The node prolongs new TTLs by that time.
   void note_clock_error(uint64_t error_ms) {
-    lock_delay_ms_max_ = std::max(lock_delay_ms_max_, 2 * error_ms);
+    ttl_margin_ms_max_ = std::max(ttl_margin_ms_max_, error_ms);
   }
   /// Records a serving node's cluster time. The maximum is kept, because clocks can jump back.
   void note_clock(uint64_t cluster_ms) {
     highest_clock_ms_ = std::max(highest_clock_ms_, cluster_ms);
   }
   uint64_t highest_clock_ms() const { return highest_clock_ms_; }
-  uint64_t lock_delay_ms_max() const { return lock_delay_ms_max_; }
+  uint64_t ttl_margin_ms_max() const { return ttl_margin_ms_max_; }
 
   uint64_t siblings_max() const { return siblings_max_; }
 
@@ -268,7 +268,7 @@ class Oracle {
   std::vector<Flush> flushes_;
   /// For each flush timestamp, when a flush at or above it was first acknowledged.
   std::map<Stamp, uint64_t> flush_stamps_;
-  uint64_t lock_delay_ms_max_ = 0;
+  uint64_t ttl_margin_ms_max_ = 0;
   uint64_t highest_clock_ms_ = 0;
   uint64_t siblings_max_ = 0;
 };

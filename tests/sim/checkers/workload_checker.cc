@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <limits>
 #include <set>
 #include <sstream>
 #include <string>
@@ -48,18 +47,16 @@ std::vector<Call> with_repeats(std::vector<Call> calls) {
   return calls;
 }
 
-/// Returns the lowest current cluster clock of the ready nodes, and the highest value that any has
-/// reached. A clock may have jumped back since.
-std::pair<uint64_t, uint64_t> clocks_ms(SimCluster& cluster) {
-  uint64_t first_ms = std::numeric_limits<uint64_t>::max();
-  uint64_t last_ms = cluster.oracle().highest_clock_ms();
+/// Returns the highest cluster time that any node has reached. Its clock may have jumped back
+/// since.
+uint64_t latest_clock_ms(SimCluster& cluster) {
+  uint64_t latest_ms = cluster.oracle().highest_clock_ms();
   for (SimNode* node : cluster.members()) {
     if (node->is_ready()) {
-      first_ms = std::min(first_ms, node->now().cluster_ms);
-      last_ms = std::max(last_ms, node->now().cluster_ms);
+      latest_ms = std::max(latest_ms, node->now().cluster_ms);
     }
   }
-  return {std::min(first_ms, last_ms), last_ms};
+  return latest_ms;
 }
 
 bool is_plain_counter(Workload::Kind kind) {
@@ -132,18 +129,14 @@ void WorkloadChecker::check_counter(size_t workload, const Call& call) {
   }
 }
 
-/// Normally the lock lasts until the slowest clock reaches its expiry time. While clocks are far
-/// apart, after a restart or a jump, the fastest clock decides.
+/// Any node may be the leader that decides on the expiry.
 uint64_t WorkloadChecker::left_ms(uint64_t expiry_ms) {
-  constexpr uint64_t kApartMsMax = 20;
-  const auto [first_ms, last_ms] = clocks_ms(cluster_);
-  const uint64_t now_ms = last_ms > first_ms + kApartMsMax ? last_ms : first_ms;
-  return expiry_ms - std::min(now_ms, expiry_ms);
+  return expiry_ms - std::min(latest_clock_ms(cluster_), expiry_ms);
 }
 
 void WorkloadChecker::took(size_t workload, const Call& call, uint64_t expiry_ms) {
   std::optional<Owner>& owner = histories_[workload].owner;
-  if (clocks_ms(cluster_).second >= expiry_ms) {
+  if (latest_clock_ms(cluster_) >= expiry_ms) {
     return;  // The lock had expired when the reply arrived.
   }
   if (const uint64_t left = owner ? left_ms(owner->expiry_ms) : 0;
@@ -173,14 +166,29 @@ bool WorkloadChecker::may_be_taken_away(size_t workload) {
   return true;
 }
 
-/// A read uses the clock of the node that receives it, so the fastest clock decides.
 void WorkloadChecker::lost(size_t workload, const Call& call, std::optional<int64_t> shown) {
   const std::optional<Owner>& owner = histories_[workload].owner;
-  if (owner && owner->taken.client == call.client &&
-      clocks_ms(cluster_).second < owner->expiry_ms && !may_be_taken_away(workload)) {
+  if (owner && owner->taken.client == call.client && latest_clock_ms(cluster_) < owner->expiry_ms &&
+      !may_be_taken_away(workload)) {
     cluster_.oracle().fail("a lock was lost before it expired: the key holds " +
                            (shown ? std::to_string(*shown) : "nothing") + named(workload) +
                            describe(owner->taken) + "\n    " + describe(call));
+  }
+}
+
+void WorkloadChecker::saw_lock(size_t workload, const Call& call, std::optional<int64_t> token) {
+  WorkloadHistory& book = histories_[workload];
+  if (const auto gone = book.gone_tokens.find(token.value_or(0));
+      gone != book.gone_tokens.end() && gone->second.ended_us < call.began_us) {
+    cluster_.oracle().fail("a lock returned after it had ended" + named(workload) +
+                           describe(gone->second) + "\n    " + describe(call));
+  }
+  std::erase_if(book.seen_tokens, [&](const auto& seen) {
+    return seen.first != token && seen.second < call.began_us &&
+           book.gone_tokens.try_emplace(seen.first, call).second;
+  });
+  if (token && !book.gone_tokens.contains(*token)) {
+    book.seen_tokens.try_emplace(*token, call.ended_us);
   }
 }
 
@@ -300,7 +308,7 @@ void WorkloadChecker::check_sums(size_t workload, uint32_t key, const State& sta
                                 : static_cast<uint64_t>(types::score_of(found->value));
     }
     const std::string defect =
-        sums(workload, key, name).check_final(value, now_ms, clocks_ms(cluster_).second);
+        sums(workload, key, name).check_final(value, now_ms, latest_clock_ms(cluster_));
     if (!defect.empty()) {
       cluster_.oracle().fail("counter " + std::to_string(name) + " of key " + std::to_string(key) +
                              named(workload) + defect);
@@ -434,7 +442,7 @@ void WorkloadChecker::check() {
     histories_[i].calls.push_back(look);
     // One node's clock sets the expiry time, and another node's clock may evaluate it.
     const uint64_t error_ms = cluster_.oracle().clock_error_ms_max() +
-                              cluster_.oracle().lock_delay_ms_max() +
+                              cluster_.oracle().ttl_margin_ms_max() +
                               static_cast<uint64_t>(cluster_.plan().clock_skew_ms_max);
     const LinearizabilityResult found =
         find_order(with_repeats(histories_[i].calls),

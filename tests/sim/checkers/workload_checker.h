@@ -40,6 +40,9 @@ class WorkloadChecker {
   void release_started(size_t workload, uint32_t client);
   /// Records that the owner read the lock and found it free or held by another client.
   void lost(size_t workload, const Call& call, std::optional<int64_t> shown);
+  /// Records that a request found or left `token` in the lock. Tokens are unique, so one that has
+  /// been seen to end, by expiry or otherwise, must never be seen again.
+  void saw_lock(size_t workload, const Call& call, std::optional<int64_t> token);
 
   /// Returns the sum of all acknowledged deposits. Take it when a read of all accounts starts, and
   /// pass it to check_sum() as the lower bound.
@@ -92,8 +95,10 @@ class WorkloadChecker {
     std::vector<Call> calls;
     std::map<int64_t, Call> by_answer;  // The INCRs of a plain counter, by their result.
     std::optional<Owner> owner;
-    int64_t blind_removals = 0;  // GETDELs that are under way, or of unknown outcome
-    int64_t added = 0;           // The sum of acknowledged deposits.
+    std::map<int64_t, uint64_t> seen_tokens;  // When each was first seen in the lock.
+    std::map<int64_t, Call> gone_tokens;      // The first later request that missed each.
+    int64_t blind_removals = 0;               // GETDELs that are under way, or of unknown outcome
+    int64_t added = 0;                        // The sum of acknowledged deposits.
     /// `added` plus the deposits that are in flight or of unknown outcome.
     int64_t may_be_added = 0;
     std::vector<std::optional<int64_t>> left;  // The final value of each key.

@@ -23,6 +23,9 @@ class LockClient final : public WorkloadClient {
     if (held_ && cluster_.queue().now_us() >= held_->until_us) {
       held_.reset();
     }
+    if (!held_ && prng_.one_in(2)) {
+      return look(workload, [this](const Call&, const Shown&) { think(); });
+    }
     if (!held_) {
       return take(workload);
     }
@@ -41,6 +44,16 @@ class LockClient final : public WorkloadClient {
       default:
         return check_still_held(*held_);
     }
+  }
+
+  void look(size_t workload, std::function<void(const Call&, const Shown&)> done) {
+    get(workload, 0,
+        [this, workload, done = std::move(done)](const Call& call, const Shown& shown) {
+          if (shown.is_newest) {
+            checker_.saw_lock(workload, call, shown.value);
+          }
+          done(call, shown);
+        });
   }
 
   void take(size_t workload) {
@@ -62,6 +75,7 @@ class LockClient final : public WorkloadClient {
         [this, workload](const Call& call, const Reply&) {
           const Effect& taken = call.effects.front();
           if (call.is_known() && taken.returned == 1) {
+            checker_.saw_lock(workload, call, taken.value);
             checker_.took(workload, call, cluster_.oracle().write(call.write).expire_at_ms);
             held_ = Held{workload, taken.value, call.began_us + taken.ttl_us};
           }
@@ -90,7 +104,7 @@ class LockClient final : public WorkloadClient {
 
   /// Checks that the key holds the owner's token until the lock expires.
   void check_still_held(const Held& held) {
-    get(held.workload, 0, [this, held](const Call& call, const Shown& shown) {
+    look(held.workload, [this, held](const Call& call, const Shown& shown) {
       if (shown.value != held.token) {
         miss(held, call, shown);
         held_.reset();
@@ -107,7 +121,7 @@ class LockClient final : public WorkloadClient {
 
   /// Releases the lock only if it still holds this client's token.
   void release_with_watch(const Held& held) {
-    get(held.workload, 0, [this, held](const Call& call, const Shown& shown) {
+    look(held.workload, [this, held](const Call& call, const Shown& shown) {
       held_.reset();
       if (shown.value != held.token) {
         miss(held, call, shown);

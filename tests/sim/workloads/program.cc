@@ -3,6 +3,7 @@
 #include <string>
 
 #include "protocol/record/key_codec.h"
+#include "replication/types/execution/fingerprint.h"
 #include "replication/types/outcome_bytes.h"
 #include "tests/sim/workloads/workload_client.h"
 
@@ -86,7 +87,8 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
       }
       return Status::kWaitsForKeys;
     }
-    if (step.fingerprint && *step.fingerprint != keys.fingerprint(operation.key)) {
+    if (step.fingerprint &&
+        !types::is_unchanged(*step.fingerprint, keys.fingerprint(operation.key))) {
       return finish(Status::kRollback, outcome);
     }
     if (!keys.precompute(operation)) {

@@ -1077,7 +1077,8 @@ void SimNode::take(ClientToken token, Request request) {
     return refuse(token, true);
   }
   if (request.ttl_ms != 0) {
-    request.operation.expire_at_ms = now().cluster_ms + request.ttl_ms;
+    request.operation.expire_at_ms =
+        now().cluster_ms + membership_->clock_error_ms() + request.ttl_ms;
     cluster_.oracle().set_expiry(request.write, request.operation.expire_at_ms,
                                  cluster_.queue().now_us());
   }

@@ -3,6 +3,9 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
+#include <numeric>
+#include <random>
+#include <utility>
 #include <vector>
 
 #include "tests/unit/membership/world.h"
@@ -67,6 +70,83 @@ TEST(ClusterClock, TtlsAllowForAPeerThatIsAheadBeyondTheNetworkDelay) {
   EXPECT_EQ(clock.error_ms(), 0U);
   clock.end_heartbeat(std::vector{running(0, 0), running(0, 400, /*uncertainty_ms=*/100)}, 3);
   EXPECT_EQ(clock.error_ms(), 300U);
+}
+
+TEST(ClusterClock, WrongClocksOfAMinorityAndSlowAnswersProlongNoTtl) {
+  for (const auto& others :
+       {readings({0, 60'000}), readings({60'000, 60'000}), readings({0, 0, -60'000}),
+        readings({0, 0, 0, 60'000}), readings({-90, -80, 70, 60}, /*uncertainty_ms=*/100)}) {
+    ClusterClock clock;
+    clock.end_heartbeat(others, others.size() + 1);
+    EXPECT_TRUE(clock.is_set());
+    EXPECT_EQ(clock.error_ms(), 0U);
+  }
+}
+
+TEST(ClusterClock, TheErrorStaysWhileNobodyAnswers) {
+  ClusterClock clock;
+  clock.end_heartbeat(readings({400}), 2);
+  EXPECT_EQ(clock.error_ms(), 400U);
+  clock.end_heartbeat({}, 2);
+  EXPECT_EQ(clock.error_ms(), 400U);
+}
+
+TEST(ClusterClock, JumpsForwardOnlyAsFarAsTheEarliestClock) {
+  ClusterClock clock;
+  clock.end_heartbeat(readings({60'000, 60'000}), 3);
+  clock.end_heartbeat(std::vector{running(90'000, 60'000), running(95'000, 60'000)}, 3);
+  EXPECT_EQ(clock.offset_ms(), 60'000) << "our clock is behind, and the others are ahead";
+
+  ClusterClock behind;
+  behind.end_heartbeat(readings({-60'000, -60'000}), 3);
+  behind.end_heartbeat(std::vector{running(90'000, -60'000), running(95'000, -60'000)}, 3);
+  EXPECT_EQ(behind.offset_ms(), 0);
+}
+
+// Nodes crash and restart at random, and the first one's clock is set to and fro. No node that
+// serves may get ahead of the true time, or compute a TTL from an earlier time.
+TEST(ClusterClock, OneWrongClockEndsNoTtlEarly) {
+  constexpr int64_t kErrorMsMax = 2 * ClusterClock::kToleranceMs;
+  for (uint64_t seed = 0; seed < 8; ++seed) {
+    std::mt19937_64 random(seed);
+    World world(seed);
+    std::vector<std::size_t> all(seed % 2 == 0 ? 3 : 5);
+    std::ranges::iota(all, 0);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      world.add(all);
+    }
+    std::ranges::for_each(all, [&](std::size_t node) { world.start(node); });
+    ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 5'000));
+    world.run_ms(1'000);
+    const auto true_ms = [&] { return static_cast<int64_t>(world.local_time(1).unix_ms); };
+    const auto is_running = [&](std::size_t node) { return world.is_running(node); };
+    for (int fault = 0; fault < 40; ++fault) {
+      const std::size_t node = random() % all.size();
+      if (random() % 3 == 0) {
+        world.set_clock_ahead_ms(0, (static_cast<int64_t>(random() % 5) - 2) * 30'000);
+      } else if (!world.is_running(node)) {
+        world.start(node);
+      } else if (std::cmp_greater(std::ranges::count_if(all, is_running), all.size() / 2 + 1)) {
+        world.crash(node);
+      } else {
+        world.restart(node);
+      }
+      for (uint64_t steps = random() % 60; steps != 0; --steps) {
+        world.run_ms(10);
+        for (const std::size_t one : all) {
+          if (world.is_running(one) && world.machine(one).knows_time()) {
+            const Membership& machine = world.machine(one);
+            const int64_t ahead_ms =
+                static_cast<int64_t>(machine.cluster_ms(world.local_time(one))) - true_ms();
+            SCOPED_TRACE(testing::Message() << "seed " << seed << ", fault " << fault);
+            ASSERT_LE(ahead_ms, kErrorMsMax) << one;
+            ASSERT_GE(ahead_ms + static_cast<int64_t>(machine.clock_error_ms()), -kErrorMsMax)
+                << one;
+          }
+        }
+      }
+    }
+  }
 }
 
 TEST(ClusterClock, JumpsOnceThenSlews) {
