@@ -463,11 +463,7 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
   } else if (batch.phase == Phase::kConfirming) {
     take_confirmation(batch, from, reply);
   } else if (batch.phase == Phase::kBlockingHints) {
-    // The keys that the member's clients watch stay as they are.
-    for (size_t i = 0; i < batch.items.size(); ++i) {
-      batch.items[i].is_agreed &=
-          i < reply.agreed.size() && static_cast<Vote>(reply.agreed[i]) != Vote::kNo;
-    }
+    spare_watched_keys(batch, reply);
   }
   if (batch.phase != Phase::kIdle && batch.waiting.empty()) {
     phase_done(batch, now);
@@ -493,6 +489,14 @@ void Reaper::take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply)
   batch.in_use.insert(std::ranges::upper_bound(batch.in_use, reply.actor), reply.actor);
   if (!batch.items.empty() && std::ranges::none_of(batch.items, &Item::is_agreed)) {
     give_up(batch, from);  // The replicas differ, so anti-entropy must run first.
+  }
+}
+
+void Reaper::spare_watched_keys(ActiveRound& batch, const RoundReply& reply) {
+  for (size_t i = 0; i < batch.items.size(); ++i) {
+    Item& item = batch.items[i];
+    item.is_watched |= i >= reply.agreed.size() || static_cast<Vote>(reply.agreed[i]) == Vote::kNo;
+    item.is_agreed &= !item.is_watched;
   }
 }
 
@@ -571,8 +575,11 @@ void Reaper::finish_round(ActiveRound& batch, Now now) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
     const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kIdleMsMax});
+    // Replicas soon agree again, whereas a WATCH can last for any time.
+    const bool pauses = std::ranges::all_of(
+        batch.items, [](const Item& item) { return item.is_agreed || item.is_watched; });
     pass.paused_until_us =
-        all_agreed ? now.mono_us + core::expired_grace_ms(core_.config) * core::kUsPerMs : 0;
+        pauses ? now.mono_us + core::expired_grace_ms(core_.config) * core::kUsPerMs : 0;
     pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
     pass.scanned_us = now.mono_us;
     pass.dead_left = core_.replicas.at(batch.partition).count.dead(now.cluster_ms);

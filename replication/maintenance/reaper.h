@@ -63,6 +63,7 @@ class Reaper {
     Stamp highest = 0;  // The highest timestamp in the key's state.
     bool is_drop = false;
     bool is_agreed = true;
+    bool is_watched = false;
     size_t absences = 0;
     uint64_t bytes = 0;  // The size of the key's values.
   };
@@ -111,6 +112,7 @@ class Reaper {
   void share_counters(ActiveRound& batch, Now now);
   void prepare(ActiveRound& batch, Now now);
   void take_vote(ActiveRound& batch, NodeId from, const RoundReply& reply);
+  static void spare_watched_keys(ActiveRound& batch, const RoundReply& reply);
   static void take_confirmation(ActiveRound& batch, NodeId from, const RoundReply& reply);
   void call(ActiveRound& batch, Phase phase, std::span<const NodeId> nodes, Now now);
   void send_calls(ActiveRound& batch, Now now);

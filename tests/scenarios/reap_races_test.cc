@@ -394,6 +394,21 @@ TEST(ReapRaces, ShorterGracePeriodAppliesImmediately) {
   EXPECT_EQ(world.peer(1).shard().metrics().reap_waiting, 0U);
 }
 
+TEST(ReapRaces, AWatchedTombstoneStaysAndIsNotRetriedInEveryCycle) {
+  World world(27, 3);
+  const KeyRef key = world.key(1);
+  hold_everywhere(world, key, tombstone(world));
+  world.peer(3).watched_key = key.key;
+  reap(world);
+  reap(world);
+  EXPECT_FALSE(held(world.peer(1), key).never_written());
+  EXPECT_EQ(world.peer(1).shard().metrics().reap_rounds, 1U);
+  world.peer(3).watched_key.clear();
+  world.now.mono_us += 60'000'000;
+  reap(world);
+  EXPECT_TRUE(held(world.peer(1), key).never_written());
+}
+
 // A bootstrap page is requested before the commit and read after it.
 TEST(ReapRaces, BootstrapPageReadAcrossACommitFails) {
   World world(28, 3);

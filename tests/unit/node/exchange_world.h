@@ -125,6 +125,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   }
   void request_cluster_config(NodeId) override;
   void replicas_changed() override {}
+  bool is_watched(const KeyRef& key) override { return key.key == watched_key; }
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
     return false;
@@ -139,6 +140,7 @@ class Peer final : public MemoryPagePorts, public LargeRecordPorts {
   std::map<ClientToken, ScanPage> pages;
   std::map<MessageId, uint64_t> transfers;  // when each large leader message last made progress
   KeyPartitions partitions{kPartitions};    // from the last installed configuration
+  std::string watched_key;
   bool refuses_stores = false;
   bool stalls_log = false;          // log records never reach the engine
   bool stalls_data = false;         // keys never reach the engine
