@@ -8,7 +8,7 @@ namespace kindred::codec {
 void fields(auto& io, Of<types::Command> auto& command) {
   io(command.edited_offsets, command.args, command.name, command.resp_version);
   io(command.popped_type, command.seed, command.priority_keys);
-  io.varint(command.memory_bytes_max, command.sent_ms);
+  io.varint(command.memory_bytes_max, command.sent_ms, command.ttl_margin_ms);
 }
 
 }  // namespace kindred::codec

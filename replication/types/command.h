@@ -30,7 +30,8 @@ struct Command {
   /// sets Outcome::is_skipped.
   std::vector<KeyRef> priority_keys = {};
   uint8_t popped_type = kTypeString;
-  uint64_t sent_ms = 0;  // The time at the client's node, from which a key's new TTL counts.
+  uint64_t sent_ms = 0;        // The time at the client's node, from which a key's new TTL counts.
+  uint64_t ttl_margin_ms = 0;  // That node's MutationTime::ttl_margin_ms.
   /// The bytes at which SETRANGE, SETBIT or BITFIELD writes. The write may have to pad the string
   /// up to them, so they determine its cost.
   Offsets edited_offsets = {};

@@ -253,7 +253,8 @@ types::Command new_command(Call& call) {
           .resp_version = static_cast<uint8_t>(call.session().resp_version()),
           .seed = static_cast<uint32_t>(call.hub().random()),
           .memory_bytes_max = call.memory_limit(),
-          .sent_ms = call.now_ms()};
+          .sent_ms = call.now_ms(),
+          .ttl_margin_ms = call.time().ttl_margin_ms};
 }
 
 Operation operation_for(const KeyRef& key, const types::Command& command) {

@@ -26,7 +26,8 @@ class KeyCall final : public session::Arguments, private resp::LargeBulkSender {
   types::Key& key() { return key_; }
   uint64_t now_ms() const { return key_.now_ms(); }
   /// Returns the time at which the client's node sent the command.
-  uint64_t sent_ms() const { return command_.sent_ms; }
+  types::MutationTime sent_time() const { return {command_.sent_ms, command_.ttl_margin_ms}; }
+  types::MutationTime time() const { return key_.time(); }
   uint32_t seed() const { return command_.seed; }
 
   resp::ReplyWriter& reply() { return reply_; }

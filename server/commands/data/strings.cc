@@ -36,7 +36,7 @@ struct StringOptions {
 
 /// As in Redis, an option may be repeated, but conflicting options are an error, and only the last
 /// expiry time is checked.
-StringOptions read_string_options(ArgumentReader& args, uint64_t now_ms) {
+StringOptions read_string_options(ArgumentReader& args, types::MutationTime time) {
   using namespace op_flag;
   const bool is_set = args.spec().id == CommandId::kSet;
   const bool is_getex = args.spec().id == CommandId::kGetex;
@@ -69,7 +69,7 @@ StringOptions read_string_options(ArgumentReader& args, uint64_t now_ms) {
     }
   }
   if (expiry) {
-    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, now_ms);
+    options.expire_at_ms = read_expiry(args.at(expiry_at), *expiry, time);
   }
   return options;
 }
@@ -246,7 +246,7 @@ void run_msetex(Call& call) {
   args.require(static_cast<size_t>(count) <= args.left() / 2,
                "ERR wrong number of key-value pairs");
   const size_t end = 2 + args.next(2 * static_cast<size_t>(count)).size();
-  const StringOptions options = read_string_options(args, call.now_ms());
+  const StringOptions options = read_string_options(args, call.time());
   if (!args.failed()) {
     start_async(
         call, [end, options](Call& lasting) { return set_all_or_none(lasting, 2, end, options); });
@@ -312,7 +312,7 @@ void run_set(Call& call) {
   uint64_t expire_at_ms = 0;
   if (call.arg_count() > 3) {
     ArgumentReader args(call, 3);
-    const StringOptions options = read_string_options(args, call.now_ms());
+    const StringOptions options = read_string_options(args, call.time());
     if (args.failed()) {
       return;
     }
@@ -335,7 +335,7 @@ void run_setex(Call& call) {
   ArgumentReader args(call, 2);
   Operation operation = call.operation(OpKind::kSet);
   operation.expire_at_ms = read_expiry(
-      args, call.spec().id == CommandId::kSetex ? kTtlInSeconds : kTtlInMs, call.now_ms());
+      args, call.spec().id == CommandId::kSetex ? kTtlInSeconds : kTtlInMs, call.time());
   operation.value = Value::borrowed(args.next());
   if (!args.failed()) {
     call.submit(operation, render_ok);
@@ -363,14 +363,14 @@ void getdel(KeyCall& call) {
 void run_getex(Call& call) {
   // Invalid options must not count as a lookup of the key.
   ArgumentReader args(call, 2);
-  if (args.checked(read_string_options(args, call.now_ms()))) {
+  if (args.checked(read_string_options(args, call.time()))) {
     call.arg_count() == 2 ? run_get(call) : run_on_key(call);
   }
 }
 
 void getex(KeyCall& call) {
   ArgumentReader args(call, 2);
-  const StringOptions options = read_string_options(args, call.sent_ms());
+  const StringOptions options = read_string_options(args, call.sent_time());
   if (args.failed()) {
     return;
   }

@@ -137,7 +137,7 @@ void expire(KeyCall& call) {
   }
   const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
                           .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
-  const auto time_ms = absolute_ms(given, kind, call.sent_ms());
+  const auto time_ms = absolute_ms(given, kind, call.sent_time());
   if (!time_ms) {
     return call.error(invalid_expire_error(call.spec()));
   }
