@@ -4,7 +4,7 @@ Each row alternates between two variants and reports the medians. The exit code 
   latency    an uncontended transaction on two groups, against one on a single partition
   multi      redis-py's default pipeline (MULTI) of 1,000 SETs, against a plain pipeline
   large      the same with 100,000 SETs
-  order      plain pipelines on random keys with pipeline-order strict, against the default
+  order      plain pipelines on random keys with pipeline-order strict, against partition
   contended  5 to 600 clients run a script on the same two keys, without and with a hash tag
 """
 
@@ -91,16 +91,19 @@ class Benchmarks:
         self._compare_multi(100_000, 1)
 
     def order(self):
-        default = self._client.config_get("pipeline-order")["pipeline-order"]
-        heading("One pipeline, ms", "strict", "default")
+        heading("One pipeline, ms", "strict", "partition")
         for name, load in PIPELINES.items():
-            times = [[self._pipeline_ms(order, *load) for order in ("strict", default)] for _ in range(1 if self._quick else 3)]
+            times = [[self._pipeline_ms(order, *load) for order in ("strict", "partition")] for _ in range(1 if self._quick else 3)]
             row(name, *map(statistics.median, zip(*times)), RATIO_MAX)
+        self._set_order("strict")
+
+    def _set_order(self, order: str) -> None:
+        for port in self._cluster.ports:
+            redis.Redis(port=port).config_set("pipeline-order", order)
 
     def _pipeline_ms(self, order, command, length, clients):
         """redis-py would take longer to build a pipeline than the servers to run it."""
-        for port in self._cluster.ports:
-            redis.Redis(port=port).config_set("pipeline-order", order)
+        self._set_order(order)
         text = template(command) * length
         requests = (text % tuple(random.choices(range(100_000), k=length)) for _ in itertools.count())
         return 1000 * clients / repeat(self._cluster.ports, requests, length, clients, 0.3 if self._quick else 1).rate

@@ -57,6 +57,18 @@ std::string random_payload(size_t bytes, std::mt19937_64* random) {
   return payload;
 }
 
+/// Lets Kindred write to its log groups in parallel. Other servers answer with an error, which does
+/// no harm. Returns false if the connection fails.
+bool relax_pipeline_order(int socket) {
+  constexpr std::string_view kRequest = "CLIENT PIPELINE-ORDER PARTITION\r\n";
+  bool is_open =
+      send(socket, kRequest.data(), kRequest.size(), MSG_NOSIGNAL) == std::ssize(kRequest);
+  for (char byte = 0; is_open && byte != '\n';) {
+    is_open = recv(socket, &byte, 1, 0) == 1;
+  }
+  return is_open;
+}
+
 }  // namespace
 
 Load::Load(const Options& options)
@@ -120,6 +132,9 @@ std::string Load::connect_all() {
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     if (connect(connection.fd, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) {
       return failure("connect");
+    }
+    if (options_.fill && !relax_pipeline_order(connection.fd)) {
+      return failure("CLIENT PIPELINE-ORDER");
     }
     const int on = 1;
     setsockopt(connection.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);

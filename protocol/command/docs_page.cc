@@ -132,7 +132,7 @@ void append_command(const CommandSpec& spec, std::string& page) {
   page += spec.syntax.empty() ? "" : " " + std::string(spec.syntax);
   page += "`\n\n" + std::string(spec.summary) + "\n\nSince ";
   const bool is_own = spec.group == "kindred" || spec.group == "keyspace" || spec.group == "ring" ||
-                      spec.since.starts_with("0.");
+                      spec.since.starts_with("0.") || spec.name == "client|pipeline-order";
   page += is_own ? "Kindred " : "Redis ";
   page += std::string(spec.since) + ". " + spec.complexity.text() + ".";
   if (!spec.deprecated_since.empty()) {

@@ -135,7 +135,7 @@ void fields(auto& io, Of<ExecuteRequest> auto& request) {
   io.varint(request.term, request.attempt, request.grouping);
   io(request.requester, request.leader, request.id, request.after, request.finished_below);
   io(request.is_in_doubt, request.interruptions, request.replicas, request.synced, request.dot);
-  io(request.step, request.site);
+  io(request.is_conditional, request.step, request.site);
   if constexpr (kIsReader<decltype(io)>) {
     std::optional<Operation> operation;
     io(operation);

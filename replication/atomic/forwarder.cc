@@ -6,6 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 #include "replication/base/timing.h"
+#include "replication/ports/pipeline_status.h"
 
 namespace kindred::atomic {
 
@@ -60,6 +61,10 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   submission.message.id = {source_, last_sequence_};
   const uint16_t group = submission.group;
   Queue& queue = queues_[group];
+  if (const auto before = queue.find(submission.message.after); before != queue.end()) {
+    submission.message.is_conditional =
+        before->second.link().writes || before->second.message.is_conditional;
+  }
   Request& request =
       queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
   request.submitted_us = request.progress_us = now.mono_us;
@@ -230,24 +235,60 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
   }
 }
 
-void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const ExecuteReply* reply,
-                       Now now) {
-  Queue& queue = queues_.at(group);
-  const auto request = queue.extract(sequence);
-  // If this request ends before the one that it follows, make the next request follow that earlier
-  // one, so that the remaining requests stay in order.
-  if (const Stamp before = request.mapped().message.after; queue.contains(before)) {
-    const auto successor =
-        std::find_if(queue.upper_bound(sequence), queue.end(),
-                     [sequence](const auto& one) { return one.second.message.after == sequence; });
-    if (successor != queue.end()) {
-      successor->second.message.after = before;
+Forwarder::Queue::iterator Forwarder::successor_of(Queue& queue, Stamp sequence) {
+  return std::find_if(queue.upper_bound(sequence), queue.end(),
+                      [sequence](const auto& one) { return one.second.message.after == sequence; });
+}
+
+/// If the request ends before the one that it follows, the next request follows that earlier one
+/// instead, so that the remaining requests stay in order.
+Forwarder::Queue::node_type Forwarder::unlink(Queue& queue, Queue::iterator request) {
+  if (const ExecuteRequest& message = request->second.message; queue.contains(message.after)) {
+    if (const auto successor = successor_of(queue, request->first); successor != queue.end()) {
+      successor->second.message.after = message.after;
+      successor->second.message.is_conditional = message.is_conditional;
     }
   }
-  if (queue.empty()) {
-    queues_.erase(group);
+  return queue.extract(request);
+}
+
+/// Ends a request, and with it the successors that must not be executed without it. If they stayed,
+/// a retry would no longer name their predecessor.
+void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const ExecuteReply* reply,
+                       Now now) {
+  const auto found = queues_.find(group);
+  if (found == queues_.end() || !found->second.contains(sequence)) {
+    return;  // It has ended with its predecessor.
   }
-  request.mapped().then(result, reply, now);
+  Queue& queue = found->second;
+  const auto request = queue.find(sequence);
+  const OutcomeCode code = result == Result::kDone ? reply->outcome->code : OutcomeCode::kOk;
+  const bool is_unknown = result == Result::kUnknown || code == OutcomeCode::kNoQuorumWrite;
+  const bool stops =
+      is_unknown ? request->second.link().writes : result != Result::kDone || stops_pipeline(code);
+  std::vector<std::pair<Queue::iterator, Result>> stopped;
+  for (auto next = stops ? successor_of(queue, sequence) : queue.end();
+       next != queue.end() && next->second.message.is_conditional;
+       next = successor_of(queue, next->first)) {
+    if (!is_unknown) {
+      // No leader executes these, whether or not it has received them.
+      stopped.emplace_back(next, result == Result::kRegrouped ? result : Result::kReturned);
+    } else if (next->second.link().status != nullptr) {
+      stopped.emplace_back(next, next->second.is_in_doubt() ? Result::kUnknown : Result::kReturned);
+    }
+  }
+  const Queue::node_type ended = unlink(queue, request);
+  std::vector<std::pair<Callback, Result>> callbacks;
+  for (const auto& [successor, its_result] : stopped) {
+    callbacks.emplace_back(std::move(unlink(queue, successor).mapped().then), its_result);
+  }
+  if (queue.empty()) {
+    queues_.erase(found);
+  }
+  ended.mapped().then(result, reply, now);
+  for (const auto& [then, its_result] : callbacks) {
+    then(its_result, nullptr, now);
+  }
 }
 
 void Forwarder::end_failed_requests(uint16_t group, Now now) {

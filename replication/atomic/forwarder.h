@@ -96,6 +96,9 @@ class Forwarder {
     /// Returns true if an attempt may have reached a leader and changed data.
     bool is_in_doubt() const;
     void abandon_attempt();
+    PipelineLink link() const {
+      return message.operation != nullptr ? message.operation->operation.pipeline : PipelineLink();
+    }
   };
   using Queue = std::map<Stamp, Request>;  // Requests indexed by sequence number.
 
@@ -105,6 +108,8 @@ class Forwarder {
   void extend_for_transfer(Request& request, Now now) const;
   void extend_while_busy(uint16_t group, Request& request) const;
   void end_failed_requests(uint16_t group, Now now);
+  static Queue::iterator successor_of(Queue& queue, Stamp sequence);
+  static Queue::node_type unlink(Queue& queue, Queue::iterator request);
   void finish(uint16_t group, Stamp sequence, Result result, const ExecuteReply* reply, Now now);
   MessageId transfer_of(const Request& request) const;
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "replication/core/replica_group.h"
+#include "replication/ports/pipeline_status.h"
 
 namespace kindred::colocation {
 
@@ -230,8 +231,10 @@ void KeyRouter::set_cluster(const std::shared_ptr<const membership::ClusterConfi
   phase_ = key_migration.phase;
   since_epoch_ = key_migration.since_epoch;
   migrator_.set_cluster(cluster);
-  for (const Delayed& delayed : std::exchange(delayed_, {})) {
-    submit(delayed.token, delayed.operation, delayed.deadline_ms);
+  held_.clear();
+  for (Delayed& delayed : std::exchange(delayed_, {})) {
+    delayed.operation.key = layout_.client_key(delayed.operation.key.database, delayed.name);
+    submit(delayed.token, delayed.operation, delayed.deadline_ms, delayed.connection);
   }
 }
 
@@ -244,17 +247,34 @@ std::optional<std::string> KeyRouter::awaited_by(const Operation& operation) con
   return migrator_.is_key_migrated(full) ? std::nullopt : std::optional(std::move(full));
 }
 
-void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms) {
+bool KeyRouter::is_held(const Operation& operation, uint64_t connection) const {
+  return held_.contains({connection, operation.key.partition}) ||
+         (operation.pipeline.status != nullptr && held_.contains({connection, kStrict}));
+}
+
+void KeyRouter::hold_later(const Delayed& delayed) {
+  if (delayed.connection != 0) {
+    held_.emplace(delayed.connection, delayed.operation.key.partition);
+    if (delayed.operation.pipeline.status != nullptr) {
+      held_.emplace(delayed.connection, kStrict);
+    }
+  }
+}
+
+void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms,
+                       uint64_t connection) {
   std::optional<std::string> awaited = awaited_by(operation);
-  if (!awaited) {
+  if (!awaited && !is_held(operation, connection)) {
     return send(token, operation);
   }
-  Delayed& delayed = delayed_.emplace_back(
-      Delayed{token, deadline_ms, std::string(operation.key.key), operation, std::move(*awaited)});
+  Delayed& delayed =
+      delayed_.emplace_back(Delayed{token, deadline_ms, std::string(operation.key.key), operation,
+                                    std::move(awaited), connection});
   delayed.operation.key.key = delayed.name;
   delayed.operation.value.own();
-  if (phase_ == membership::KeyMigration::Phase::kMigrating) {
-    migrator_.migrate(delayed.awaited);
+  hold_later(delayed);
+  if (delayed.awaited && phase_ == membership::KeyMigration::Phase::kMigrating) {
+    migrator_.migrate(*delayed.awaited);
   }
 }
 
@@ -271,15 +291,24 @@ void KeyRouter::send(ClientToken token, const Operation& operation) {
 }
 
 void KeyRouter::advance(uint64_t now_ms) {
-  while (!delayed_.empty() && delayed_.front().deadline_ms <= now_ms) {
-    const ClientToken token = delayed_.front().token;
-    delayed_.pop_front();
-    ports_.refuse(token, failure(OutcomeCode::kKeyMigrating));
+  bool has_news = false;
+  const auto end_wait = [&has_news](Delayed& delayed, bool ok) {
+    delayed.awaited.reset();
+    delayed.has_failed = !ok;
+    has_news = true;
+  };
+  for (auto next = delayed_.begin(); next != delayed_.end() && next->deadline_ms <= now_ms;
+       ++next) {
+    if (next->awaited) {
+      end_wait(*next, /*ok=*/false);
+    }
   }
   if (phase_ == membership::KeyMigration::Phase::kMigrating && now_ms >= retry_at_ms_) {
     retry_at_ms_ = now_ms + kAwaitedKeyRetryMs;
     for (const Delayed& delayed : delayed_) {
-      migrator_.migrate(delayed.awaited);
+      if (delayed.awaited) {
+        migrator_.migrate(*delayed.awaited);
+      }
     }
   }
   for (const auto& weak : awaited_) {
@@ -287,7 +316,16 @@ void KeyRouter::advance(uint64_t now_ms) {
       migrator_.migrate(awaited->key);
     }
   }
-  migrator_.advance([this](const std::string& key, bool ok) { migration_ended(key, ok); });
+  migrator_.advance([&](const std::string& key, bool ok) {
+    for (Delayed& delayed : delayed_) {
+      if (delayed.awaited == key) {
+        end_wait(delayed, ok);
+      }
+    }
+  });
+  if (has_news) {
+    release();
+  }
   std::erase_if(awaited_, [&](const auto& weak) {
     const auto awaited = weak.lock();
     if (awaited && (now_ms >= awaited->deadline_ms || migrator_.is_key_migrated(awaited->key))) {
@@ -298,21 +336,28 @@ void KeyRouter::advance(uint64_t now_ms) {
   });
 }
 
-void KeyRouter::migration_ended(const std::string& key, bool ok) {
+/// Sends or refuses the operations that wait neither for their keys nor for earlier operations.
+void KeyRouter::release() {
   // Detach the operations first, because answering one may add new ones to `delayed_`.
   std::list<Delayed> finished;
+  held_.clear();
   for (auto next = delayed_.begin(); next != delayed_.end();) {
     const auto at = next++;
-    if (at->awaited == key) {
+    if (at->awaited || is_held(at->operation, at->connection)) {
+      hold_later(*at);
+    } else {
       finished.splice(finished.end(), delayed_, at);
     }
   }
   for (const Delayed& delayed : finished) {
-    if (ok) {
+    if (!delayed.has_failed) {
       send(delayed.token, delayed.operation);
-    } else {
-      ports_.refuse(delayed.token, failure(OutcomeCode::kKeyMigrating));
+      continue;
     }
+    if (const PipelineLink& link = delayed.operation.pipeline; link.writes) {
+      link.status->note(OutcomeCode::kKeyMigrating);
+    }
+    ports_.refuse(delayed.token, failure(OutcomeCode::kKeyMigrating));
   }
 }
 

@@ -6,6 +6,7 @@
 #include <list>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <unordered_set>
@@ -130,8 +131,10 @@ class KeyRouter {
     return true;
   }
   /// Routes an operation whose key came from KeyLayout::client_key(). The operation fails if it is
-  /// still waiting for a migration at `deadline_ms`.
-  void submit(ClientToken token, const Operation& operation, uint64_t deadline_ms);
+  /// still waiting for a migration at `deadline_ms`. It also waits for the delayed operations of
+  /// the same `connection`, unless that is 0, if both are strict or they share a partition.
+  void submit(ClientToken token, const Operation& operation, uint64_t deadline_ms,
+              uint64_t connection = 0);
   /// A key that a running procedure has computed, and for whose migration it waits.
   struct AwaitedKey {
     std::string key;  // The stored name at the new location.
@@ -168,13 +171,19 @@ class KeyRouter {
     uint64_t deadline_ms = 0;
     std::string name;
     Operation operation;  // The delayed operation. Its key points into `name`.
-    /// The stored name of the key that must be migrated before the operation can run.
-    std::string awaited;
+    /// The stored name of the key that must be migrated before the operation can run, if any.
+    std::optional<std::string> awaited;
+    uint64_t connection = 0;
+    bool has_failed = false;  // True if the key cannot be migrated.
   };
+  /// Stands for all partitions of a connection's strict operations in `held_`.
+  static constexpr uint32_t kStrict = UINT32_MAX;
 
   std::optional<std::string> awaited_by(const Operation& operation) const;
   void send(ClientToken token, const Operation& operation);
-  void migration_ended(const std::string& key, bool ok);
+  bool is_held(const Operation& operation, uint64_t connection) const;
+  void hold_later(const Delayed& delayed);
+  void release();
 
   RoutePorts& ports_;
   KeyLayout layout_;
@@ -184,7 +193,8 @@ class KeyRouter {
   uint64_t retry_at_ms_ = 0;  // When the migrations of awaited keys are repeated if they failed.
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;
-  std::list<Delayed> delayed_;  // The delayed operations, oldest first.
+  std::list<Delayed> delayed_;                    // The delayed operations, oldest first.
+  std::set<std::pair<uint64_t, uint32_t>> held_;  // Their connections, each with a partition.
   std::vector<std::weak_ptr<AwaitedKey>> awaited_;
 };
 

@@ -28,6 +28,11 @@ bool ProcedureOrder::admits(const Footprint& footprint) const {
   });
 }
 
+bool ProcedureOrder::has_only_home(uint16_t group) const {
+  return std::ranges::all_of(chains_,
+                             [&](const auto& chain) { return chain.second.home == group; });
+}
+
 ProcedurePosition ProcedureOrder::add(const Entry& entry, const Footprint& footprint,
                                       bool follows_commands) {
   KINDRED_ASSERT(entry.id != 0 && entry.bytes != 0, "A request has an id and takes memory.");

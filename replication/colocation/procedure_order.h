@@ -47,6 +47,9 @@ class ProcedureOrder {
   /// Returns whether a command on the groups in `footprint` can start now without overtaking a
   /// script, transaction or multi-key command in flight.
   bool admits(const Footprint& footprint) const;
+  /// Returns whether all requests in flight went to this group's leader. A strict command may
+  /// overlap only with those, whatever its keys, because any of them can be given back.
+  bool has_only_home(uint16_t group) const;
 
   /// Registers a request that admits() has allowed to start, and returns the position to send with
   /// it. `follows_commands` says whether earlier commands other than procedures are unanswered.

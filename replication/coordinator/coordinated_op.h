@@ -45,6 +45,7 @@ struct Origin {
   bool as_fallback = false;
   bool is_local = false;     // True if the forwarding node chose the local quorum scope.
   bool is_internal = false;  // True if `client` is a token of the InternalClient.
+  PipelineLink pipeline = {};
 
   bool forwarded() const { return forwarding_node != 0; }
 };
@@ -81,9 +82,12 @@ struct PipelinePosition {
   /// partitions.
   uint16_t queue = 0;
   bool is_ordered = false;  // True if the request is ordered with the others of its log group.
-  /// True while requests of an earlier phase are unanswered. The request is in no queue meanwhile.
-  bool awaits_phase = false;
-  uint32_t grouping = 0;  // The low bits of the LogGroups::epoch that determined `queue`.
+  bool is_strict = false;   // True if it is ordered with the strict requests of all queues.
+  /// True unless the earlier requests of the connection are known to need no order across queues.
+  bool is_mixed = false;
+  uint16_t partition = 0;  // The partition of the key's hash slot.
+  uint32_t awaited = 0;    // The number of requests in other queues that must be answered first.
+  uint32_t grouping = 0;   // The low bits of the LogGroups::epoch that determined `queue`.
   /// The neighbours among all requests of the connection.
   CoordinatedOp* earlier = nullptr;
   CoordinatedOp* later = nullptr;
@@ -105,9 +109,7 @@ struct PipelinePosition {
   /// alike.
   bool prefers_leader = false;
 
-  bool has_phase_of(const PipelinePosition& other) const {
-    return is_ordered == other.is_ordered && grouping == other.grouping;
-  }
+  bool is_first() const { return before == nullptr && awaited == 0; }
   bool is_under_way() const { return runs_at != 0; }
   bool is_alone() const { return before == nullptr && behind == nullptr && !is_overtaken; }
 };

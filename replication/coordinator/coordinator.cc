@@ -95,8 +95,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   const bool is_ordered = op.kind == OpKind::kModify
                               ? !op.is_local()
                               : !op.is_versioned && asks_for_majority(core_, op);
-  parts_.requests.pipelines().enter(op, is_ordered ? core_.topology.log_group(by_slot) : by_slot,
-                                    is_ordered, core_.topology.log_groups().epoch);
+  parts_.requests.pipelines().enter(op, by_slot, is_ordered, core_.topology.log_groups());
   parts_.router.route(op, operation, now);
   // A request that this node could answer alone has already finished and needs no timer.
   if (const CoordinatedOp* left = parts_.requests.find(id); left != nullptr) {

@@ -24,6 +24,21 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
           before.pipeline.dispatched_us == now.mono_us);
 }
 
+/// Returns true if `op` must wait until an earlier request of its connection has been answered,
+/// because no queue orders the two.
+bool must_await(const CoordinatedOp& earlier, const CoordinatedOp& op) {
+  const PipelinePosition& first = earlier.pipeline;
+  const PipelinePosition& second = op.pipeline;
+  const bool are_strict = first.is_strict && second.is_strict;
+  if (first.is_ordered != second.is_ordered) {
+    return are_strict || first.partition == second.partition || earlier.is_procedure ||
+           op.is_procedure;
+  }
+  // A key changes its queue when the groups change.
+  return (are_strict && first.queue != second.queue) ||
+         (first.is_ordered && first.grouping != second.grouping);
+}
+
 /// Decides whether a request that came back unexecuted may be retried. A retry preserves the
 /// pipeline's order only if all later requests that were already sent have come back unexecuted
 /// too.
@@ -45,6 +60,18 @@ PipelineQueues::Admission admit_retry(const CoordinatedOp& op) {
 
 }  // namespace
 
+/// A pipeline of like requests, the usual case, is not searched.
+void PipelineQueues::count_awaited(CoordinatedOp& op) {
+  PipelinePosition& own = op.pipeline;
+  const PipelinePosition& last = own.earlier->pipeline;
+  own.is_mixed = last.is_mixed || last.is_ordered != own.is_ordered ||
+                 last.is_strict != own.is_strict || must_await(*own.earlier, op);
+  for (const CoordinatedOp* earlier = own.earlier; own.is_mixed && earlier != nullptr;
+       earlier = earlier->pipeline.earlier) {
+    own.awaited += must_await(*earlier, op) ? 1 : 0;
+  }
+}
+
 PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, NodeId node,
                                                              bool may_overlap, Now now) {
   take_back(op);
@@ -61,11 +88,12 @@ PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, 
 
 void PipelineQueues::enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write) {
   PipelinePosition& previous = write.pipeline;
-  KINDRED_ASSERT(previous.connection != kNoConnection && !previous.awaits_phase,
-                 "Only a write that has run is confirmed.");
+  KINDRED_ASSERT(previous.connection != kNoConnection, "Only a write that has run is confirmed.");
   confirmation.pipeline = {.connection = previous.connection,
                            .queue = PipelinePosition::kConfirmations,
                            .is_ordered = previous.is_ordered,
+                           .is_mixed = previous.is_mixed,
+                           .partition = previous.partition,
                            .grouping = previous.grouping,
                            .earlier = &write,
                            .later = previous.later,
@@ -76,6 +104,10 @@ void PipelineQueues::enter_confirmation(CoordinatedOp& confirmation, Coordinated
     last_of_connection(previous.connection) = &confirmation;
   }
   previous.later = &confirmation;
+  for (CoordinatedOp* later = confirmation.pipeline.later; later != nullptr;
+       later = later->pipeline.later) {
+    later->pipeline.awaited += must_await(confirmation, *later) ? 1 : 0;
+  }
   enqueue(confirmation);
 }
 
@@ -90,8 +122,14 @@ void PipelineQueues::take_back(CoordinatedOp& op) {
 }
 
 void PipelineQueues::leave_others(CoordinatedOp& op) {
-  if (!op.pipeline.awaits_phase) {
-    dequeue(op);
+  dequeue(op);
+  if (last_of_connection(op.pipeline.connection)->pipeline.is_mixed) {
+    for (CoordinatedOp* next = op.pipeline.later; next != nullptr; next = next->pipeline.later) {
+      if (must_await(op, *next)) {
+        KINDRED_ASSERT(next->pipeline.awaited != 0, "A request has counted those that it awaits.");
+        wake(--next->pipeline.awaited == 0 ? next : nullptr);
+      }
+    }
   }
   CoordinatedOp* const earlier = op.pipeline.earlier;
   CoordinatedOp* const later = op.pipeline.later;
@@ -103,17 +141,6 @@ void PipelineQueues::leave_others(CoordinatedOp& op) {
   }
   if (earlier != nullptr) {
     earlier->pipeline.later = later;
-    return;
-  }
-  // If this was the last request of its phase, begin the next one.
-  for (CoordinatedOp* next = later; next != nullptr && next->pipeline.awaits_phase &&
-                                    next->pipeline.has_phase_of(later->pipeline);
-       next = next->pipeline.later) {
-    next->pipeline.awaits_phase = false;
-    enqueue(*next);
-    if (next->pipeline.before == nullptr) {
-      wake(next);
-    }
   }
 }
 

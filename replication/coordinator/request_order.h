@@ -9,17 +9,18 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
+#include "replication/membership/log_groups.h"
 
 namespace kindred::coordinator {
 
-/// Makes pipelined requests take effect in order (docs/design/leader.md). A connection's unanswered
-/// requests on one log group form a queue. Requests that go to the leader run concurrently, because
-/// it preserves their order. Most others are held until their predecessors are answered.
+/// Makes pipelined requests take effect in order (docs/design/requests.md). A connection's
+/// unanswered requests on one log group form a queue. Requests that go to the leader run
+/// concurrently, because it preserves their order. Most others are held until their predecessors
+/// are answered.
 ///
 /// Requests that bypass the leader, such as DPUT and local ones, have a queue for each
-/// partition instead. A key can thus be in different queues, and it also changes queues when the
-/// groups change. A connection's requests are therefore divided into phases, in each of which a key
-/// has one queue, and a phase begins only when the previous one has ended.
+/// partition instead. A request also waits for earlier ones in other queues if both are strict, or
+/// if they may use the same key.
 class PipelineQueues {
  public:
   enum class Admission : uint8_t {
@@ -30,37 +31,37 @@ class PipelineQueues {
 
   /// Appends the request to its connection's queue; the arguments are those of PipelinePosition.
   /// Call leave() before freeing the request. Requests without a connection are never held.
-  void enter(CoordinatedOp& op, uint16_t queue, bool is_ordered, uint64_t grouping) {
+  void enter(CoordinatedOp& op, uint16_t partition, bool is_ordered,
+             const membership::LogGroups& groups) {
     const ConnectionId connection = op.origin.connection;
     // The keys of a WAIT are counted in parallel, while its connection runs nothing else.
     if (connection == kNoConnection || op.kind == OpKind::kWaitForReplicas) {
       return;
     }
     op.pipeline = {.connection = connection,
-                   .queue = queue,
+                   .queue = is_ordered ? groups.group_of(partition) : partition,
                    .is_ordered = is_ordered,
-                   .grouping = static_cast<uint32_t>(grouping)};
+                   .is_strict = op.origin.pipeline.status != nullptr,
+                   .partition = partition,
+                   .grouping = static_cast<uint32_t>(groups.epoch)};
     CoordinatedOp*& last = last_of_connection(connection);
     if (CoordinatedOp* earlier = std::exchange(last, &op); earlier != nullptr) {
       op.pipeline.earlier = earlier;
       op.pipeline.next_connection = earlier->pipeline.next_connection;
-      op.pipeline.awaits_phase =
-          earlier->pipeline.awaits_phase || !op.pipeline.has_phase_of(earlier->pipeline);
       earlier->pipeline.later = &op;
+      count_awaited(op);
     }
-    if (!op.pipeline.awaits_phase) {
-      enqueue(op);
-    }
+    enqueue(op);
   }
 
-  /// Adds a confirmation directly after `write`, so that it prolongs the phase of that request.
+  /// Adds a confirmation directly after `write`, for which later requests wait instead.
   void enter_confirmation(CoordinatedOp& confirmation, CoordinatedOp& write);
 
   /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
   /// request counts as running. With `may_overlap`, a read need not wait for another, nor a write
   /// for one of the same kind that was sent to the same node in this event loop iteration.
   [[nodiscard]] Admission admit(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
-    const Admission decision = op.pipeline.awaits_phase ? Admission::kLater
+    const Admission decision = op.pipeline.awaited != 0 ? Admission::kLater
                                : op.pipeline.is_alone()
                                    ? Admission::kNow
                                    : admit_among_others(op, node, may_overlap, now);
@@ -107,7 +108,8 @@ class PipelineQueues {
     const ConnectionId connection = op.pipeline.connection;
     CoordinatedOp** last = &buckets_[bucket_of(queue, connection)];
     while (*last != nullptr &&
-           ((*last)->pipeline.connection != connection || (*last)->pipeline.queue != queue)) {
+           ((*last)->pipeline.connection != connection || (*last)->pipeline.queue != queue ||
+            (*last)->pipeline.is_ordered != op.pipeline.is_ordered)) {
       last = &(*last)->pipeline.next_queue;
     }
     return *last;
@@ -127,6 +129,7 @@ class PipelineQueues {
     }
   }
   void dequeue(CoordinatedOp& op);
+  static void count_awaited(CoordinatedOp& op);
   Admission admit_among_others(CoordinatedOp& op, NodeId node, bool may_overlap, Now now);
   void leave_others(CoordinatedOp& op);
   void wake(const CoordinatedOp* op);

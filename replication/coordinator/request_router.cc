@@ -8,6 +8,7 @@
 #include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
 #include "replication/core/local_reads.h"
+#include "replication/ports/pipeline_status.h"
 
 namespace kindred::coordinator {
 
@@ -161,6 +162,12 @@ void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now
 /// holds or fails the request.
 bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
   recall_later_reads(op, now);
+  if (const PipelineStatus* status = op.origin.pipeline.status;
+      status != nullptr && status->has_failed()) {
+    parts_.requests.pipelines().take_back(op);
+    parts_.requests.end(op, status->refusal(), now);
+    return false;
+  }
   const bool may_overlap = op.pipeline.before != nullptr && parts_.leader.may_overlap(op, node);
   const PipelineQueues::Admission decision =
       parts_.requests.pipelines().admit(op, node, may_overlap, now);
@@ -168,16 +175,20 @@ bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId 
     const CoordinatedOp* before = op.pipeline.before;
     op.pipeline.prefers_leader |=
         before != nullptr && before->pipeline.runs_at == core_.self && !before->has_loaded();
-    op.keep(operation);
-    op.stage = Stage::kHeld;
-    op.held_us = now.mono_us;
-    // Let the key's next queued write start. This request may be waiting for that very write.
-    op.batch.reset();
-    parts_.requests.key_queues().leave(op);
+    hold(op, operation, now);
   } else if (decision == PipelineQueues::Admission::kNever) {
     parts_.requests.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
   return decision == PipelineQueues::Admission::kNow;
+}
+
+void RequestRouter::hold(CoordinatedOp& op, const Operation& operation, Now now) {
+  op.keep(operation);
+  op.stage = Stage::kHeld;
+  op.held_us = now.mono_us;
+  // Let the key's next queued write start. This request may be waiting for that very write.
+  op.batch.reset();
+  parts_.requests.key_queues().leave(op);
 }
 
 void RequestRouter::recall_later_reads(const CoordinatedOp& op, Now now) {
@@ -243,6 +254,9 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
     if (to == core_.self) {
       return run_as_fallback(op, operation, now);
     }
+  }
+  if (to == 0 && op.origin.pipeline.writes && !op.pipeline.is_first()) {
+    return hold(op, operation, now);  // Failing now would also stop the earlier requests.
   }
   if (to == 0 && (cannot_store(op) || has_tried(op, core_.self))) {
     return parts_.requests.fail(op, core_.storage.write_error(), 0, 0, now);

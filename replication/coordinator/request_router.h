@@ -61,6 +61,7 @@ class RequestRouter {
   void restore_operation(CoordinatedOp& op);
   void take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now);
   void start_peer_timer(CoordinatedOp& op, Now now);
+  void hold(CoordinatedOp& op, const Operation& operation, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
   NodeId next_candidate(const CoordinatedOp& op, QuorumScope scope) const;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/ports/pipeline_status.h"
+
 namespace kindred::coordinator {
 
 Requests::Requests(core::ShardCore& core)
@@ -48,6 +50,9 @@ Origin Requests::claim_reply(CoordinatedOp& op) {
 
 void Requests::answer(const Origin& origin, Outcome&& outcome) {
   outcome.epoch = core_.topology.has_cluster() ? core_.topology.cluster().epoch : 0;
+  if (origin.pipeline.writes) {
+    origin.pipeline.status->note(outcome.code);
+  }
   if (origin.is_internal) [[unlikely]] {
     return internal_client_(origin.client, outcome);
   }

@@ -160,6 +160,8 @@ struct ExecuteRequest {
   bool is_in_doubt = false;  // True if an earlier attempt may have been executed.
   /// The sequence number of a request from the same source that must execute first, or 0.
   Stamp after = 0;
+  /// True if the request must not be executed if that one has failed (see stops_pipeline()).
+  bool is_conditional = false;
   /// The requester will not retry its requests on this log with lower sequence numbers, so
   /// their saved replies can be dropped.
   Stamp finished_below = 0;

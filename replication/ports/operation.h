@@ -177,6 +177,9 @@ inline constexpr OpFlags kWantUsage = 1U << 21;
 inline constexpr OpFlags kVersioned = 1U << 22;
 // Makes a write fill in Outcome::effects.
 inline constexpr OpFlags kWantEffects = 1U << 23;
+// Makes a read return what shows whether the key was written before a later read: the state's
+// context, and a ReapedHistory in Outcome::detail.
+inline constexpr OpFlags kWantHistory = 1U << 30;
 }  // namespace op_flag
 
 /// The bits of Outcome::effects. They report side effects that keyspace events need but the reply
@@ -206,6 +209,16 @@ struct QuorumSpec {
   }
 };
 
+class PipelineStatus;
+
+/// Makes a request take effect after the earlier strict requests of its connection, on all keys.
+/// Only the client's node reads it, so it is never transmitted.
+struct PipelineLink {
+  /// Null if the request is not strict. It must stay valid until the request is answered.
+  PipelineStatus* status = nullptr;
+  bool writes = false;  // If true, a failure of the request also stops the later ones.
+};
+
 /// One request on one key. It wraps the type-specific requests of replication/types. The key and
 /// any borrowed value must remain valid until submit() returns.
 struct Operation {
@@ -231,6 +244,7 @@ struct Operation {
   QuorumSpec quorum;
   /// The versions that DPUT or DDEL replaces, or the versions whose replication WAIT waits for.
   ClientContext context;
+  PipelineLink pipeline;
 
   bool has_flag(OpFlags flag) const { return (flags & flag) != 0; }
 
@@ -327,6 +341,12 @@ struct FieldRemoval {
   }
 };
 
+/// The detail of a read with op_flag::kWantHistory.
+struct ReapedHistory {
+  Stamp up_to = 0;  // Writes up to this timestamp may have left no trace in the key's state.
+  static void fields(auto& io, auto& self) { io(self.up_to); }
+};
+
 /// The result of a request. It owns its values.
 struct Outcome {
   OutcomeCode code = OutcomeCode::kOk;
@@ -340,6 +360,9 @@ struct Outcome {
   bool strict = true;
   /// With kNoReplicas, true if enough nodes are up for a sloppy quorum. It is never transmitted.
   bool has_sloppy_quorum = false;
+  /// True if the request did not run, because an earlier write of its pipeline has failed. It is
+  /// never transmitted.
+  bool follows_failure = false;
   bool has_value = false;  // False if `value` is nil or a types::Command's RESP reply.
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `value` holds the reply to a read with kWantAnswer.
@@ -356,7 +379,7 @@ struct Outcome {
   int64_t integer = 0;  // The integer reply to a command such as DEL, INCR, APPEND or WAIT.
   /// The result that only one kind of request has. These share their space, as outcomes are many.
   std::variant<std::monostate, VersionFingerprint, ElementCount, KeyUsage, OvertakenSet,
-               FieldRemoval>
+               FieldRemoval, ReapedHistory>
       detail;
   /// The memory that the write of a types::Command takes besides its arguments.
   uint64_t memory_bytes = 0;

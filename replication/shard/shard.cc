@@ -172,7 +172,8 @@ void Shard::set_storage(StorageFault storage_fault) {
 
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
                    coordinator::ConnectionId connection) {
-  const coordinator::Origin origin{.client = token, .connection = connection};
+  const coordinator::Origin origin{
+      .client = token, .connection = connection, .pipeline = operation.pipeline};
   if (operation.has_flag(op_flag::kWantUsage)) [[unlikely]] {
     evictor_.flush_uses();
   }

@@ -109,7 +109,7 @@ struct Config {
   QuorumScope quorum_scope = QuorumScope::kGlobal;
   uint32_t durable_quorum = 0;
   DurabilityDirective durability = DurabilityDirective::kGroup;
-  bool strict_pipeline_order = false;
+  bool strict_pipeline_order = true;
   SloppyQuorum sloppy_quorum = SloppyQuorum::kVersioned;
   uint64_t hint_ttl_ms = 10'800'000;
   uint64_t hint_store_bytes_max = 1ULL << 30;

@@ -727,9 +727,9 @@ constexpr Directive kDirectives[] = {
      "Source of a live import, which `kindred-ctl import --follow` sets and clears. Meanwhile, expired data is hidden "
      "as usual, but not removed. It has no effect in a file.",
      {set_unfinished_import, print_text<&Config::unfinished_import>}},
-    {"pipeline-order", "partition|strict", "partition", kRuntime,
-     "Whether a connection's commands take effect in order within each log group, or over all keys. "
-     "With `strict`, the commands that arrive together run as one transaction, which is slower across groups.",
+    {"pipeline-order", "strict|partition", "strict", kRuntime,
+     "Whether a connection's Redis commands take effect in order over all keys, or only within each log group, which "
+     "is faster for bulk loads. CLIENT PIPELINE-ORDER overrides it for one connection.",
      kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
     {"sloppy-quorum", "versioned|yes|no", "versioned", kCluster,
      "Which requests may use other nodes in place of unreachable replicas: DGET, DMGET, DPUT and DDEL "

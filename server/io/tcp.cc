@@ -413,4 +413,9 @@ void refuse_socket(int socket, std::string_view message) {
   ::close(socket);
 }
 
+bool has_unread_input(int socket) {
+  int waiting = 0;
+  return ::ioctl(socket, FIONREAD, &waiting) == 0 && waiting > 0;
+}
+
 }  // namespace kindred::io

@@ -130,4 +130,7 @@ class TcpListener {
 /// Rejects a connection by sending `message` without blocking and closing the socket.
 void refuse_socket(int socket, std::string_view message);
 
+/// Returns whether the kernel holds received bytes for the socket.
+bool has_unread_input(int socket);
+
 }  // namespace kindred::io

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/io/tcp.h"
 #include "server/node/catalog_service.h"
 #include "server/node/cluster/health_host.h"
 #include "server/node/cluster/keyspace_changes.h"
@@ -52,6 +53,8 @@ class WorkerService final : public session::NodeService {
   void submit(ClientToken token, const Operation& operation) override {
     worker_.requests().submit(token, operation);
   }
+  uint8_t thread_of(uint16_t partition) override { return worker_.state().worker_of(partition); }
+  bool has_unread_input(int socket) override { return io::has_unread_input(socket); }
   void submit_scan(ClientToken token, const ScanRequest& request) override {
     worker_.requests().submit_scan(token, request);
   }

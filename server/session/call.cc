@@ -25,6 +25,22 @@ bool is_access(const commands::CommandSpec& spec, const Operation& operation, bo
   return !no_touch && (reads_value || is_write(operation.kind));
 }
 
+/// Returns the kind of failure that an error reply stands for, as far as stops_pipeline() cares.
+OutcomeCode failure_in(std::string_view error) {
+  return error.starts_with("NOQUORUM ") || error.starts_with("NOREPLICAS ")
+             ? OutcomeCode::kNoReplicas
+         : error.starts_with("TRYAGAIN ") ? OutcomeCode::kOverloaded
+                                          : OutcomeCode::kOk;
+}
+
+/// Returns whether the shard must order the operation with those of other strict commands. A task
+/// that waits for all earlier commands also holds up the later ones, unless it is a procedure.
+bool needs_link(const ReplySlot& slot, const Operation& operation) {
+  const bool runs_alone = slot.is_parallel || (slot.task != nullptr && slot.spec->waits_for_all);
+  return slot.is_strict && !slot.is_blocking &&
+         (operation.modification == Modification::kProcedure || !runs_alone);
+}
+
 }  // namespace
 
 Call::~Call() {
@@ -60,6 +76,10 @@ void Call::error(std::string_view text) {
       hub().metrics().traffic().count_error(text);
     }
   }
+  // The shard does not see every failure of a write. A script can return any text as its error.
+  if (slot().is_strict_write && !is_script_call(spec())) {
+    session_.strict_order().status().note(failure_in(text));
+  }
   reply().error(text);
 }
 
@@ -82,7 +102,7 @@ bool Call::failed(const Outcome& outcome) {
 }
 
 void Call::note_lookup(const Outcome& outcome) {
-  if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec())) {
+  if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec()) && !slot().are_lookups_counted) {
     SessionStats& stats = hub().stats();
     ++(is_hit(outcome, now_ms()) ? stats.keyspace_hits : stats.keyspace_misses);
   }
@@ -127,13 +147,16 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_recorded) {
         operation, hub().gateway().layout().log_group(operation.key.partition), parts(part));
   }
   session_.count_request();
-  if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
-    return hub().gateway().submit(token(part), session_.info().id, spec(), operation);
+  Operation sent = operation;
+  if (needs_link(slot(), operation)) {
+    sent.pipeline = {&session_.strict_order().status(),
+                     slot().is_strict_write && is_write(operation.kind)};
   }
-  // A large value keeps a reference to the receive buffer, so that it does not have to be copied.
-  Operation shared = operation;
-  shared.value = Value::traced(operation.value.bytes());
-  hub().gateway().submit(token(part), session_.info().id, spec(), shared);
+  if (operation.value.size() >= kLargeValueBytes && !operation.value.is_owned()) [[unlikely]] {
+    // A large value keeps a reference to the receive buffer, so that it does not have to be copied.
+    sent.value = Value::traced(operation.value.bytes());
+  }
+  hub().gateway().submit(token(part), session_.info().id, spec(), sent);
 }
 
 void Call::compute(size_t bytes, std::function<void()> job, std::function<void(Call&)> next) {

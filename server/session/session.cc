@@ -13,6 +13,7 @@
 #include "server/session/procedures/procedure_call.h"
 #include "server/session/procedures/routing.h"
 #include "server/session/procedures/script_session.h"
+#include "server/session/service/outcome_text.h"
 #include "server/session/task.h"
 
 namespace kindred::session {
@@ -68,6 +69,7 @@ void Session::reset() {
   info_.evictable = true;
   info_.no_touch = false;
   info_.ignores_expiry = false;
+  info_.has_strict_order.reset();
   replies_.set_enabled(true);
   replies_.set_skips_next(false);
   write_history_.clear();
@@ -184,6 +186,7 @@ void Session::process() {
   const auto begin = std::chrono::steady_clock::now();
   turn_end_us_ = 0;
   stalled_ = !run();
+  end_failed_pipeline();
   hub_.gate().end_turn(account_);
   if (lifecycle_.has_input_ended() && !stalled_) {
     start_close("");
@@ -252,12 +255,7 @@ bool Session::execute_next() {
   const ParsedRequest& parsed = reader_.current();
   const std::span<const std::string_view> args = reader_.args_of(parsed);
   const commands::CommandSpec* spec = parsed.spec;
-  const bool gathers = hub_.settings().strict_pipeline_order && !transaction_.queueing() &&
-                       (transaction_.is_gathering() || !reader_.is_last_of_batch()) &&
-                       hub_.service().mono_ms() >= gathers_from_ms_ &&
-                       may_share_transaction(*this, spec, args) &&
-                       (account_.peak_reply_bytes < AdmissionGate::kCreditBytesMin ||
-                        !may_have_large_reply(*spec, args));
+  const bool gathers = should_gather(*this);
   if (transaction_.is_gathering() && !gathers) {
     return run_gathered();
   }
@@ -344,13 +342,19 @@ void Session::queue(const commands::CommandSpec& spec, std::span<const std::stri
 bool Session::execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, commands::CommandHandler handler) {
   const RequestScope scope(tag_of(spec));
+  const StrictOrder::Place place =
+      handler == spec.run ? place_of(*this, spec, args, key) : StrictOrder::Place();
+  if (place.is_strict && strict_order_.status().has_failed()) [[unlikely]] {
+    refuse_behind_failure(spec);
+    return true;
+  }
   if ((slots().size() >= account_.long_replies && may_have_large_reply(spec, args)) ||
-      (hub_.settings().strict_pipeline_order && !slots().empty())) {
+      (place.is_strict && (!strict_order_.admits(place) || awaits_larger_batch(*this, place)))) {
     return false;
   }
   if (handler == spec.run && (spec.waits_for_all || spec.keys.first != spec.keys.last ||
                               !order_.empty() || commands::is_compare_and_set(spec, args))) {
-    handler = route_command(*this, spec, args);
+    handler = route_command(*this, spec, args, place.is_strict);
     if (handler == nullptr) {
       return false;
     }
@@ -370,6 +374,9 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   const uint32_t sequence = push_slot(&spec);
   slots().at(sequence).started_us = latency_clock_us(hub_, spec);
   slots().at(sequence).returns_data = returns_data;
+  slots().at(sequence).is_strict = place.is_strict;
+  slots().at(sequence).is_strict_write = place.is_strict && place.writes;
+  slots().at(sequence).is_blocking = session::may_block(spec, args);
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
@@ -389,6 +396,9 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
     slots().unpush();
     replies_.set_skips_next(skipped);
     return false;
+  }
+  if (place.is_strict) {
+    strict_order_.add(place);
   }
   if (spec.audited) [[unlikely]] {
     audit_command(*this, spec, args, database_);
@@ -422,7 +432,36 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   return true;
 }
 
+// --- the order of strict commands ---
+
+bool Session::keeps_strict_order() const {
+  return info_.has_strict_order.value_or(hub_.settings().strict_pipeline_order);
+}
+
+void Session::refuse_behind_failure(const commands::CommandSpec& spec) {
+  if (spec.id == commands::CommandId::kExec) {
+    transaction_.clear();
+    watches_.clear();
+  }
+  reject(&spec, outcome_error(strict_order_.status().refusal(), /*is_write=*/true, 0));
+}
+
+/// Lets strict commands run again once all that were queued behind a failed write have been
+/// refused. This happens before the last of the errors is sent, so a client that waits for its
+/// replies is never refused because of an error that it has seen.
+void Session::end_failed_pipeline() {
+  if (strict_order_.status().has_failed() && strict_order_.in_flight() == 0 &&
+      !transaction_.running() && reader_.is_batch_done() && reader_.buffered_bytes() == 0 &&
+      !hub_.service().has_unread_input(info_.file_descriptor)) [[unlikely]] {
+    strict_order_.status().reset();
+  }
+}
+
 // --- the queued commands of EXEC ---
+
+bool Session::is_gathering_paused() const {
+  return hub_.service().mono_ms() < gathers_from_ms_;
+}
 
 void Session::pause_gathering() {
   constexpr uint64_t kPauseMs = 2000;
@@ -663,8 +702,12 @@ void Session::flush_ready() {
     if (ReplySlot& slot = replies_.first(); slot.procedure.bytes != 0) [[unlikely]] {
       order_.remove(slot.procedure);
     }
+    if (replies_.first().is_strict) {
+      strict_order_.remove();
+    }
     replies_.flush_first();
   }
+  end_failed_pipeline();
   if (!order_.empty() && std::exchange(replies_.first().procedure.awaits_head, false)) {
     wake_task(slots().head());
   }

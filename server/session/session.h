@@ -12,6 +12,7 @@
 #include "server/session/connection/reply_queue.h"
 #include "server/session/connection/request_reader.h"
 #include "server/session/connection/write_history.h"
+#include "server/session/procedures/strict_order.h"
 #include "server/session/procedures/transaction.h"
 #include "server/session/pubsub/pubsub.h"
 #include "server/session/service/token.h"
@@ -121,7 +122,11 @@ class Session final : private resp::LargeBulkSender {
   /// Makes a strictly ordered pipeline run command by command for a while. That is much faster than
   /// transactions across groups that wait for each other's locks.
   void pause_gathering();
+  bool is_gathering_paused() const;
+  /// Returns false for `pipeline-order partition`.
+  bool keeps_strict_order() const;
   colocation::ProcedureOrder& order() { return order_; }
+  StrictOrder& strict_order() { return strict_order_; }
   RequestReader& reader() { return reader_; }
   const RequestReader& reader() const { return reader_; }
   ReplyQueue& replies() { return replies_; }
@@ -226,6 +231,8 @@ class Session final : private resp::LargeBulkSender {
   void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
   bool execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                const KeyRef* key, commands::CommandHandler handler);
+  void refuse_behind_failure(const commands::CommandSpec& spec);
+  void end_failed_pipeline();
   bool run_transaction();
   [[nodiscard]] bool run_gathered();
   void start_segment();
@@ -250,6 +257,7 @@ class Session final : private resp::LargeBulkSender {
   Account account_;
   InternalMode internal_;
   colocation::ProcedureOrder order_;
+  StrictOrder strict_order_;
   uint64_t gathers_from_ms_ = 0;
   WriteHistory write_history_;
   Waiter* waiter_ = nullptr;

@@ -69,7 +69,7 @@ struct SessionSettings {
   bool syncs_writes = false;  // Whether a replica syncs every write before it acknowledges it.
   QuorumScope quorum_scope = QuorumScope::kGlobal;
   SloppyQuorum sloppy_quorum = SloppyQuorum::kVersioned;
-  bool strict_pipeline_order = false;
+  bool strict_pipeline_order = true;
   int64_t slow_log_us = 10'000;  // The SLOWLOG threshold. A negative value disables the log.
   size_t slow_log_length_max = 128;
   bool tracks_hot_keys = true;

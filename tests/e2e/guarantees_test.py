@@ -106,7 +106,7 @@ class MajorityTests(AvailableTests):
         self.assertEqual(metric(self.nodes, "exec_not_isolated"), 0)
 
     def test_pipelines(self):
-        self.addCleanup(self.first.config_set, "pipeline-order", "partition")
+        self.addCleanup(self.first.config_set, "pipeline-order", "strict")
         a, b, c = self.keys(3)
         for order, items, ready in (("partition", a, f"{{{a}}}ready"), ("strict", b, c)):
             self.first.config_set("pipeline-order", order)

@@ -172,9 +172,6 @@ class SeveralGroupsTest(unittest.TestCase):
         self.keys = Placement(self.cluster).keys(self._testMethodName, 4, different_groups=True)
 
     def test_strict_pipelines_take_effect_in_order(self):
-        self.clients[0].config_set("pipeline-order", "strict")
-        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
-
         def write():
             for number in range(1, 100):
                 pipeline = self.clients[0].pipeline(transaction=False)
@@ -194,8 +191,6 @@ class SeveralGroupsTest(unittest.TestCase):
             self.assertEqual(pipeline.eval(script, 1, self.keys[0], key).get(key).execute()[1], str(number))
 
     def test_a_strict_pipeline_gets_the_replies_of_separate_commands(self):
-        self.clients[0].config_set("pipeline-order", "strict")
-        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
         first, second, third = self.keys[:3]
         pipeline = self.clients[0].pipeline(transaction=False)
         pipeline.set(first, "text").incr(first).rpush(second, "a", "b").execute_command("GET")
@@ -205,8 +200,6 @@ class SeveralGroupsTest(unittest.TestCase):
         self.assertEqual(replies, [True, "ResponseError", 2, "ResponseError", True, "a", True, (third, "b"), 1, "text"])
 
     def test_a_strict_pipeline_runs_as_few_transactions(self):
-        self.clients[0].config_set("pipeline-order", "strict")
-        self.addCleanup(self.clients[0].config_set, "pipeline-order", "partition")
         before = metric(self.cluster.nodes, "cross_partition_commits")
         pipeline = connect(self.cluster.nodes[0]).pipeline(transaction=False)
         for key in self.keys * 100:
@@ -222,7 +215,6 @@ class SeveralGroupsTest(unittest.TestCase):
             self.assertEqual(client.eval(script, 1, self.keys[0], key), [number + 1, str(number)])
 
     def test_concurrent_msets_and_deletions_are_atomic(self):
-        """The reader uses MULTI, because a bare MGET reads each group separately."""
         def write(client, delete):
             for number in range(40):
                 client.mset(dict.fromkeys(self.keys, f"{id(client)}:{number}"))
@@ -231,7 +223,7 @@ class SeveralGroupsTest(unittest.TestCase):
 
         first, second, reader = self.clients[:3]
         for values in repeat_during(lambda: race(lambda: write(first, first.delete), lambda: write(second, second.unlink)),
-                                    lambda: reader.pipeline().mget(self.keys).execute()[0]):
+                                    lambda: reader.mget(self.keys)):
             self.assertEqual(len(set(values)), 1, values)
 
 

@@ -185,9 +185,9 @@ class ReportTest(unittest.TestCase):
 
     def test_different_settings_are_reported(self):
         first, _, third = self.start()
-        connect(third).config_set("pipeline-order", "strict")
+        connect(third).config_set("pipeline-order", "partition")
         problem, = await_problems(first, "settings-differ")["problems"]
-        self.assertIn(f"Node {third.name} has `pipeline-order strict`.", problem["remedy"])
+        self.assertIn(f"Node {third.name} has `pipeline-order partition`.", problem["remedy"])
         connect(third).config_set("durability", "none")
         await_report(first, lambda report: f"Node {third.name} has `durability none`." in str(report["problems"]))
 

@@ -6,6 +6,7 @@
 
 #include "replication/atomic/forwarder.h"
 #include "replication/base/assert.h"
+#include "replication/ports/pipeline_status.h"
 #include "replication/types/hash/hash.h"
 #include "replication/types/outcome_bytes.h"
 
@@ -20,6 +21,11 @@ constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
 
 size_t reply_bytes_of(const Outcome& outcome) {
   return outcome.value.size() + value_bytes(outcome.state);
+}
+
+/// kNotAReplica returns a request to its sender unexecuted.
+bool stops_successor(const Outcome& outcome) {
+  return stops_pipeline(outcome.code) || outcome.code == OutcomeCode::kNotAReplica;
 }
 
 /// Returns false for small writes to a collection, which cannot exceed the size limits.
@@ -92,6 +98,22 @@ const Value* Executor::earlier_outcome(const RequestId& id) const {
   return logged != nullptr ? logged : unlogged_.find(id);
 }
 
+/// The request must be unanswered or have a recorded reply.
+bool Executor::may_have_failed(const RequestId& id) const {
+  if (const auto unanswered = requests_.find(id); unanswered != requests_.end()) {
+    return unanswered->second.stops_successor;
+  }
+  const Value& recorded = *earlier_outcome(id);
+  if (recorded.size() == 0) {
+    // The reply was too large to record, or a leader could not tell whether there had been one.
+    return id.sequence <= term_.log.history().horizon().requests;
+  }
+  Outcome outcome;
+  std::vector<KeyVersion> versions;
+  return !types::decode_logged_reply(recorded.bytes(), &outcome, &versions) ||
+         stops_successor(outcome);
+}
+
 void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now) {
   core::ShardCore& core = term_.core;
   Request arrived;
@@ -117,6 +139,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   if (is_early || requests_.size() >= core.config.operations_max) {
     return reply(arrived, ExecuteReply::Status::kOutOfOrder);
   }
+  arrived.is_stopped = message.after != 0 && message.is_conditional && may_have_failed(predecessor);
   Request& request = requests_.emplace(message.id, std::move(arrived)).first->second;
   const Operation& operation = request.operation();
   if (operation.modification == Modification::kProcedure) {
@@ -231,9 +254,10 @@ bool Executor::try_execute(Request& request, Now now) {
     // Once the history has shown that no attempt was logged, it is certain that none took effect.
     return request.is_new && complete(request, failure(OutcomeCode::kInterrupted));
   }
-  if (request.message.grouping != term_.core.topology.log_groups().epoch) {
-    // The key may have left this group. Once the history has shown that the request was not
-    // executed here, its sender submits it again. So it does with the rest of the pipeline.
+  if (request.is_stopped || request.message.grouping != term_.core.topology.log_groups().epoch) {
+    // The key may have left this group, or the predecessor has failed. Once the history has shown
+    // that the request was not executed here, it returns to its sender, as does the rest of the
+    // pipeline.
     return request.is_new && complete(request, failure(OutcomeCode::kNotAReplica));
   }
   const bool is_procedure = operation.modification == Modification::kProcedure;
@@ -300,12 +324,14 @@ bool Executor::answer_from_history(Request& request) {
     Outcome outcome;
     const bool is_kept = earlier->size() != 0 &&
                          types::decode_logged_reply(earlier->bytes(), &outcome, &request.versions);
+    request.stops_successor = !is_kept && id.sequence <= term_.log.history().horizon().requests;
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
   const bool may_be_forgotten =
       request.message.is_in_doubt && id.sequence <= term_.log.history().horizon().requests;
   const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
                            being_logged_.is_finished(id);
+  request.stops_successor = may_be_forgotten || is_finished;
   return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
 }
 
@@ -720,6 +746,15 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
+  request.stops_successor |= request.is_stopped || (outcome && stops_successor(*outcome));
+  if (request.stops_successor) {
+    const RequestId& id = request.message.id;
+    for (auto& [later_id, later] :
+         std::ranges::subrange(requests_.upper_bound(id), requests_.end())) {
+      later.is_stopped |= later.message.is_conditional && later_id.source == id.source &&
+                          later.message.after == id.sequence;
+    }
+  }
   if (outcome &&
       (outcome->code == OutcomeCode::kInterrupted || outcome->code == OutcomeCode::kNotAReplica)) {
     // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
@@ -735,6 +770,10 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   request.lock.reset();
   if (outcome) {
     outcome->read_ms = request.read_ms;
+    if (request.read_ms != 0 && request.operation().has_flag(op_flag::kWantHistory)) {
+      outcome->detail =
+          ReapedHistory{term_.core.round_marks.stamp_floor(request.operation().key.partition)};
+    }
     term_.batch.bytes += reply_bytes_of(*outcome);
     request.outcome = std::make_shared<const Outcome>(std::move(*outcome));
   }

@@ -102,6 +102,9 @@ class Executor {
     Check check = Check::kNotStarted;
     /// True once the request history has been searched for an earlier execution.
     bool is_new = false;
+    /// True if the request has failed or may have, so that a conditional successor must not run.
+    bool stops_successor = false;
+    bool is_stopped = false;  // True if its predecessor has stopped it in that way.
     /// True if the request has had to wait for a lock, the disk or another group, and so moves
     /// from `queue_` to `concurrent_`.
     bool is_concurrent = false;
@@ -137,6 +140,7 @@ class Executor {
   void run_concurrent(Now now);
   bool follows_queued(const Request& request) const;
   const Value* earlier_outcome(const RequestId& id) const;
+  bool may_have_failed(const RequestId& id) const;
   // The following methods return whether the request has been executed.
   [[nodiscard]] bool try_execute(Request& request, Now now);
   [[nodiscard]] bool answer_from_history(Request& request);

@@ -611,6 +611,9 @@ void Reads::answer(Op& op, Now now) {
   if ((op.flags & op_flag::kWantUsage) != 0) [[unlikely]] {
     core_.store.add_usage(op.key.ref(), now.cluster_ms, &outcome);
   }
+  if ((op.flags & op_flag::kWantHistory) != 0) {
+    outcome.detail = ReapedHistory{core_.round_marks.stamp_floor(op.key.partition())};
+  }
   if (!try_build_reply(op, &outcome)) {
     answer_in_background(op, std::move(outcome));
     return waits ? void() : end(op, now);

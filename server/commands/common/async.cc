@@ -177,7 +177,9 @@ Async<bool> gather(Call& call, const GatherOptions& options,
       task.send(operation, static_cast<uint32_t>(position - batch_begin), receive);
     }
   }
-  task.release_arguments();
+  if (!options.holds_arguments) {
+    task.release_arguments();
+  }
   co_await task.until_pending(0);
   co_return !failed_midway(call, first_failure,
                            has_written && call.spec().has(CommandFlag::kWrite));

@@ -262,7 +262,8 @@ struct GatherOptions {
   /// Whether the values that are read stay in memory until the reply, and so count against
   /// request-memory-limit.
   bool keeps_values = false;
-  bool accepts_errors = false;  // Whether failures are taken like other outcomes.
+  bool accepts_errors = false;   // Whether failures are taken like other outcomes.
+  bool holds_arguments = false;  // Whether the command needs its arguments afterwards.
 };
 
 /// Submits an operation for each key of a command such as MGET, and then releases the arguments.

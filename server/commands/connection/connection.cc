@@ -196,7 +196,7 @@ void run_client_reply(Call& call) {
   }
 }
 
-// --- CLIENT NO-EVICT, NO-TOUCH, IGNORE-EXPIRY, UNBLOCK, PAUSE and UNPAUSE ---
+// --- CLIENT NO-EVICT, NO-TOUCH, IGNORE-EXPIRY, PIPELINE-ORDER, UNBLOCK, PAUSE and UNPAUSE ---
 
 void run_client_noevict(Call& call) {
   ArgumentReader args(call, 2);
@@ -220,6 +220,14 @@ void run_client_ignore_expiry(Call& call) {
   }
   call.session().info().ignores_expiry = is_on;
   call.reply().ok();
+}
+
+void run_client_pipeline_order(Call& call) {
+  ArgumentReader args(call, 2);
+  if (const bool is_strict = args.either("strict", "partition"); !args.failed()) {
+    call.session().info().has_strict_order = is_strict;
+    call.reply().ok();
+  }
 }
 
 void run_client_notouch(Call& call) {
@@ -722,6 +730,17 @@ constexpr CommandSpec kClientSubcommands[] = {
      .summary = "Suspends commands on this node for a number of milliseconds.",
      .syntax = "timeout [WRITE | ALL]",
      .audited = true},
+    {.name = "client|pipeline-order",
+     .run = run_client_pipeline_order,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale},
+     .since = "2.0.0",
+     .complexity = "O(1)",
+     .summary =
+         "Sets whether the connection's commands take effect in order over all keys, or only "
+         "within each log group.",
+     .syntax = "<STRICT | PARTITION>"},
     {.name = "client|reply",
      .run = run_client_reply,
      .arity = 3,

@@ -16,6 +16,7 @@
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/common/snapshot_read.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/procedures/procedure_call.h"
 
@@ -424,9 +425,8 @@ std::optional<Value> owned_string(Call& call, const Outcome& outcome) {
 Async<> mget(Call& call) {
   const GatherOptions options{.repeats = Repeats(call.args().subspan(1)), .keeps_values = true};
   std::vector<std::optional<Value>> values(call.arg_count() - 1);
-  const auto prepare = [](size_t, Operation* read) { read->kind = OpKind::kRead; };
   const auto take = [&](size_t key, Outcome& found) { values[key] = owned_string(call, found); };
-  const bool is_read = co_await gather(call, options, prepare, take);
+  const bool is_read = co_await read_snapshot(call, options, /*flags=*/0, take);
   if (!is_read) {
     co_return;
   }

@@ -16,6 +16,7 @@
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/common/snapshot_read.h"
 #include "server/session/connection/write_history.h"
 
 namespace kindred::commands {
@@ -75,11 +76,10 @@ Async<> delete_keys(Call& call) {
 Async<> count_existing_keys(Call& call) {
   size_t found = 0;
   const GatherOptions options{.repeats = Repeats(call.args().subspan(1))};
-  const auto prepare = [](size_t, Operation* read) { read->flags = op_flag::kWithoutValues; };
   const auto take = [&](size_t key, Outcome& outcome) {
     found += found_sibling(outcome, call.now_ms()) != nullptr ? options.repeats.times(key) : 0;
   };
-  const bool is_read = co_await gather(call, options, prepare, take);
+  const bool is_read = co_await read_snapshot(call, options, op_flag::kWithoutValues, take);
   if (is_read) {
     call.reply().integer(static_cast<int64_t>(found));
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -28,9 +29,10 @@ struct ClientInfo {
   int file_descriptor = -1;
   bool uses_unix_socket = false;  // Both addresses are then "PATH:0".
   bool uses_tls = false;
-  bool evictable = true;        // False after CLIENT NO-EVICT ON.
-  bool no_touch = false;        // True after CLIENT NO-TOUCH ON.
-  bool ignores_expiry = false;  // True after CLIENT IGNORE-EXPIRY ON.
+  bool evictable = true;                 // False after CLIENT NO-EVICT ON.
+  bool no_touch = false;                 // True after CLIENT NO-TOUCH ON.
+  bool ignores_expiry = false;           // True after CLIENT IGNORE-EXPIRY ON.
+  std::optional<bool> has_strict_order;  // Set by CLIENT PIPELINE-ORDER.
   /// True for the web console, which must not reveal the names of keys that the user may not read.
   bool is_console = false;
   bool is_sentinel = false;  // True if the client connected to sentinel-port.

@@ -50,6 +50,7 @@ void ReplySlot::reset() {
   ready = false;
   suppressed = false;
   returns_data = false;
+  is_strict = is_strict_write = is_blocking = is_parallel = are_lookups_counted = false;
 }
 
 uint32_t ReplySlots::push() {

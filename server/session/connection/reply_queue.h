@@ -145,6 +145,12 @@ struct ReplySlot {
   std::function<void(Call&)> after_compute;  // The continuation of a pending Call::compute().
   size_t computed_bytes = 0;  // The work that the command has done since it last yielded.
   colocation::ProcedureOrder::Entry procedure;
+  bool is_strict = false;  // Whether the session's StrictOrder counts the command.
+  bool is_strict_write = false;
+  bool is_blocking = false;  // Whether it may block. It then decides itself when it has failed.
+  /// Whether its reads run in parallel, because no other command of the connection runs beside it.
+  bool is_parallel = false;
+  bool are_lookups_counted = false;  // Whether further reads are left out of keyspace_hits.
   uint64_t started_us = 0;
   size_t reply_bytes = 0;  // The size of the reply, once it is ready.
   /// The keys to which RING HOTKEYS attributes the reply, while it is pending.

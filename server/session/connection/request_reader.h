@@ -91,7 +91,6 @@ class RequestReader {
 
   const std::vector<ParsedRequest>& batch() const { return batch_; }
   bool is_batch_done() const { return batch_next_ == batch_.size(); }
-  bool is_last_of_batch() const { return batch_next_ + 1 == batch_.size(); }
   const ParsedRequest& current() const { return batch_[batch_next_]; }
   std::span<const std::string_view> args_of(const ParsedRequest& parsed) const {
     return {batch_args_.data() + parsed.first_arg, parsed.arg_count};

@@ -77,8 +77,10 @@ bool accept_result(Call& call, const ProcedureRequest& request, Outcome& outcome
     return true;
   }
   SessionHub& hub = call.hub();
-  hub.stats().keyspace_hits += result->hits;
-  hub.stats().keyspace_misses += result->misses;
+  if (!call.slot().are_lookups_counted) {
+    hub.stats().keyspace_hits += result->hits;
+    hub.stats().keyspace_misses += result->misses;
+  }
   notifications::Changes& changes = hub.gateway().gathered_changes();
   std::ranges::move(result->events, std::back_inserter(changes.events));
   if (!result->is_trace_complete && call.session().tracker() != nullptr) {
@@ -463,14 +465,20 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
       (outcome.code == OutcomeCode::kLocksLost || outcome.code == OutcomeCode::kNoQuorumWrite) &&
       resend_deadline_ms_ == 0 && is_bare_read() && footprint_.keys > 1 &&
       (call.slot().procedure.ends_chain || session_.replies().in_flight() == 1);
+  const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
+  PipelineStatus& status = session_.strict_order().status();
   if (may_be_behind_own_script || may_have_lost_leader) {
     continue_as_first(call, &ProcedureCall::resend);
-  } else if (input_->request.is_pipeline && outcome.code != OutcomeCode::kNoQuorumWrite) {
+  } else if (input_->request.is_pipeline &&
+             !(writes && outcome.code == OutcomeCode::kNoQuorumWrite)) {
     continue_as_first(call, &ProcedureCall::fall_back);  // Only some commands may have to fail.
-  } else if (!is_busy && may_fall_back(outcome)) {
+  } else if (!is_busy && !(call.slot().is_strict && status.has_failed()) &&
+             may_fall_back(outcome)) {
     begin_key_by_key(call);
   } else {
-    const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
+    if ((call.slot().is_strict_write && !call.slot().is_blocking) || input_->request.is_pipeline) {
+      status.note(outcome.code);
+    }
     Outcome error = outcome;
     error.has_sloppy_quorum = error.has_sloppy_quorum && is_mergeable();
     if (!writes && error.code == OutcomeCode::kNoQuorumWrite) {

@@ -163,11 +163,12 @@ bool suits_procedure(const commands::CommandSpec& spec, std::span<const std::str
 
 /// Returns whether a command on the groups in `footprint` can start while earlier commands of
 /// the connection are in flight, without the risk of overtaking them.
-bool may_pipeline(Session& session, const Footprint& footprint) {
+bool may_pipeline(Session& session, const Footprint& footprint, bool is_strict) {
   const ReplySlot& head = session.replies().first();
   const bool follows_barrier =
       head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
   return footprint.keys != 0 && session.order().admits(footprint) && !follows_barrier &&
+         (!is_strict || session.order().has_only_home(footprint.home_group)) &&
          !session.order().has_stale_routes() && !session.hub().gateway().router().is_migrating() &&
          (footprint.is_one_group() || session.replies().has_only_procedures());
 }
@@ -176,7 +177,7 @@ bool may_pipeline(Session& session, const Footprint& footprint) {
 /// while MONITOR or CLIENT TRACKING is active, because they must see the commands inside it in
 /// order.
 bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& spec,
-                                 std::span<const std::string_view> args) {
+                                 std::span<const std::string_view> args, bool is_strict) {
   Footprint footprint;
   if (spec.id != commands::CommandId::kExec) {
     footprint = footprint_of(session, spec, args);
@@ -188,7 +189,7 @@ bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& 
     }
     footprint = std::move(plan.footprint);
   }
-  return !is_observed(session) && may_pipeline(session, footprint);
+  return !is_observed(session) && may_pipeline(session, footprint, is_strict);
 }
 
 bool may_cross_wan(Session& session, const commands::CommandSpec& spec,
@@ -269,8 +270,17 @@ bool may_share_transaction(Session& session, const commands::CommandSpec* spec,
          !stays_in_site(session, session.database(), *spec, args);
 }
 
+bool has_several_strict_keys(Session& session, const commands::CommandSpec& spec,
+                             std::span<const std::string_view> args) {
+  size_t count = 0;
+  commands::for_each_key(spec, args, [&](size_t index) {
+    count += count < 2 && session.hub().gateway().is_strict(session.key(args[index])) ? 1 : 0;
+  });
+  return count > 1 && !is_on_versions(spec);
+}
+
 commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
-                                       std::span<const std::string_view> args) {
+                                       std::span<const std::string_view> args, bool is_strict) {
   const bool is_idle = session.replies().slots().empty();
   if (is_idle) {
     session.order().set_stale_routes(false);
@@ -279,7 +289,8 @@ commands::CommandHandler route_command(Session& session, const commands::Command
     session.transaction().check_access(session.user());
   }
   if (spec.id == commands::CommandId::kExec || is_script_call(spec)) {
-    return is_idle || may_pipeline_script_or_exec(session, spec, args) ? spec.run : nullptr;
+    return is_idle || may_pipeline_script_or_exec(session, spec, args, is_strict) ? spec.run
+                                                                                  : nullptr;
   }
   Footprint footprint;
   if (is_on_keys(spec)) {
@@ -292,12 +303,15 @@ commands::CommandHandler route_command(Session& session, const commands::Command
       (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);
   const bool stays_parallel =
       is_per_key(spec) && footprint.spans_groups() && !spec.has(commands::CommandFlag::kWrite);
+  if (stays_parallel && has_several_strict_keys(session, spec, args)) {
+    return is_idle ? spec.run : nullptr;  // See read_snapshot().
+  }
   if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
       !stays_parallel && !stays_in_site(session, session.database(), spec, args)) {
-    return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;
+    return is_idle || may_pipeline(session, footprint, is_strict) ? run_as_procedure : nullptr;
   }
   const bool may_overlap = session.order().empty() || spec.id == commands::CommandId::kMulti ||
-                           (!is_chained && may_pipeline(session, footprint));
+                           (!is_chained && may_pipeline(session, footprint, is_strict));
   return is_idle || (may_overlap && !spec.waits_for_all) ? spec.run : nullptr;
 }
 

@@ -53,9 +53,13 @@ Footprint footprint_of(Session& session, const commands::CommandSpec& spec,
 
 /// Decides how to run a command. Returns run_as_procedure to have a partition leader run it
 /// atomically, the command's own handler to run it directly, or null if it must wait for earlier
-/// commands of the connection.
+/// commands of the connection. `is_strict` is that of the command's StrictOrder::Place.
 commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
-                                       std::span<const std::string_view> args);
+                                       std::span<const std::string_view> args, bool is_strict);
+
+/// Returns whether a read must show several of its keys at one moment.
+bool has_several_strict_keys(Session& session, const commands::CommandSpec& spec,
+                             std::span<const std::string_view> args);
 
 /// Returns whether the command is a read or a mergeable write whose keys all have the local scope.
 /// It must then not go to a leader, which would have to wait for other sites.

@@ -25,8 +25,8 @@ class Transaction {
   bool queueing() const { return state_ == State::kQueueing; }
   /// Returns true from EXEC until the last queued command has finished.
   bool running() const { return state_ == State::kRunning; }
-  /// Returns true if the queue holds ordinary pipelined commands instead of a MULTI block. With
-  /// `pipeline-order strict`, they run as one transaction, which saves a round trip for each.
+  /// Returns true if the queue holds ordinary pipelined commands instead of a MULTI block. They
+  /// run as one transaction, which keeps their order across log groups (see should_gather()).
   bool is_pipeline() const { return is_pipeline_; }
   /// Returns true while more commands of that pipeline may be added.
   bool is_gathering() const { return is_pipeline_ && state_ == State::kNone; }

@@ -61,6 +61,10 @@ class NodeService {
 
   /// Submits an operation. The memory that it views only has to stay valid until the call returns.
   virtual void submit(ClientToken token, const Operation& operation) = 0;
+  /// Returns the number of the thread to which submit() passes a partition's operations.
+  virtual uint8_t thread_of(uint16_t /*partition*/) { return 0; }
+  /// Returns whether input is waiting in a client's socket.
+  virtual bool has_unread_input(int /*socket*/) { return false; }
   virtual void submit_scan(ClientToken token, const ScanRequest& request) = 0;
   /// Registers, renews or cancels a client's wait for a key (see Shard::await()). There is no
   /// completion, but SessionHub::wake() may be called with the token any number of times.

@@ -41,6 +41,10 @@ std::string no_replicas(const Outcome& outcome, bool is_write) {
 }  // namespace
 
 std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeout_ms) {
+  if (outcome.follows_failure) {
+    return std::format("{} an earlier write of the pipeline has failed, nothing was applied",
+                       outcome.code == OutcomeCode::kNoReplicas ? "NOREPLICAS" : "TRYAGAIN");
+  }
   switch (outcome.code) {
     case OutcomeCode::kOk:
       break;

@@ -58,6 +58,17 @@ bool StoreGateway::has_local_scope(const KeyRef& key) const {
   return has_several_sites_ && quorums_of(key).scope == QuorumScope::kLocal;
 }
 
+bool StoreGateway::is_strict(const KeyRef& key) const {
+  const core::QuorumDefaults quorum = quorums_of(key);
+  if (cluster_ == nullptr || quorum.is_sloppy() ||
+      (has_several_sites_ && quorum.scope == QuorumScope::kLocal)) {
+    return false;
+  }
+  const uint32_t replicas = cluster_->replicas_for_quorum(key.partition);
+  const uint32_t written = quorum_size(quorum.write, replicas);
+  return 2 * written > replicas && quorum_size(quorum.read, replicas) + written > replicas;
+}
+
 void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
                           const Operation& operation) {
   if (wanted_changes() == 0 && router_.try_bypass(operation)) {
@@ -75,7 +86,8 @@ void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands:
     service_->submit(token, noted);
   } else {
     router_.submit(token, noted,
-                   service_->mono_ms() + kMigrationWaitMs + settings_.request_timeout_ms);
+                   service_->mono_ms() + kMigrationWaitMs + settings_.request_timeout_ms,
+                   client_id);
   }
 }
 

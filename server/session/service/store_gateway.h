@@ -58,6 +58,9 @@ class StoreGateway final : private colocation::RoutePorts {
   bool has_several_sites() const { return has_several_sites_; }
   /// Returns whether the cluster has several data centres and the key's quorum scope is local.
   bool has_local_scope(const KeyRef& key) const;
+  /// Returns whether Redis commands on the key are linearizable: it is neither sloppy nor local,
+  /// and its quorums are large enough.
+  bool is_strict(const KeyRef& key) const;
   /// Returns the codec for causal contexts, the version tokens that DGET returns and DPUT accepts.
   /// Returns null if the node has not joined a cluster.
   context::ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }

@@ -36,7 +36,9 @@ CommandSender::CommandSender(RetryingClient& target, Progress& progress, ResumeP
       progress_(progress),
       word_bytes_max_(target.max_bulk_length()),
       next_position_(resume_point.position),
-      left_over_(std::move(resume_point.left_over)) {}
+      left_over_(std::move(resume_point.left_over)) {
+  target.relax_pipeline_order();
+}
 
 void CommandSender::fail(const Command& command, std::string_view why) {
   left_over_.insert(command.position);

@@ -43,6 +43,7 @@ class KeyReader {
   /// The progress display of a shard has already been started.
   void run(bool is_shard) {
     leave_keys_untouched(source_);
+    source_.relax_pipeline_order();
     if (!selection_.may_lack_writes) {
       check_link_to_primary(source_);
     }

@@ -149,6 +149,10 @@ std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
   if (changes_touching) {
     connection().append({"CLIENT", "NO-TOUCH", touches_keys_ ? "OFF" : "ON"});
   }
+  const bool relaxes = is_order_relaxed_ && !std::exchange(is_connection_relaxed_, true);
+  if (relaxes) {
+    connection().append({"CLIENT", "PIPELINE-ORDER", "PARTITION"});
+  }
   if (!preamble_.empty()) {
     connection().append({preamble_.begin(), preamble_.end()});
   }
@@ -156,6 +160,9 @@ std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
     connection().append({command.begin(), command.end()});
   }
   if (changes_touching && read() == nullptr) {  // leave_keys_untouched() reports a refusal.
+    return std::nullopt;
+  }
+  if (relaxes && read() == nullptr) {  // A refusal only makes the transfer slower.
     return std::nullopt;
   }
   if (!preamble_.empty()) {
@@ -181,6 +188,13 @@ std::optional<Replies> RetryingClient::exchange(const Commands& commands) {
     replies.push_back(std::move(*reply));
   }
   return replies;
+}
+
+void RetryingClient::relax_pipeline_order() {
+  is_order_relaxed_ = is_order_relaxed_ || is_product(*this, "kindred");
+  // Callers with a pipeline of their own bypass exchange(). After a failure, the next one repeats
+  // it.
+  static_cast<void>(exchange({}));
 }
 
 Result<> RetryingClient::select(const std::string& database) {
@@ -223,6 +237,7 @@ std::optional<Replies> RetryingClient::attempt(uint64_t database, const Commands
 void RetryingClient::back_off(const std::string& cause) {
   connection_.reset();
   connection_touches_keys_ = true;
+  is_connection_relaxed_ = false;
   database_ = "0";
   if (const auto now = std::chrono::steady_clock::now(); now >= next_notice_) {
     next_notice_ = now + std::chrono::seconds(5);

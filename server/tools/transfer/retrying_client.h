@@ -62,6 +62,8 @@ class RetryingClient {
   /// Sets whether later commands count as accesses of their keys, if the server lets clients
   /// choose.
   void set_touches_keys(bool touches) { touches_keys_ = touches; }
+  /// Lets a Kindred server run the later commands on different log groups in parallel.
+  void relax_pipeline_order();
 
   /// Sends the commands once. Returns nullopt if the connection fails or a reply is a transient
   /// error that is to be retried, so that the outcome is unknown. Otherwise the next call uses the
@@ -112,6 +114,8 @@ class RetryingClient {
   Command preamble_;
   bool touches_keys_ = true;
   bool connection_touches_keys_ = true;
+  bool is_order_relaxed_ = false;
+  bool is_connection_relaxed_ = false;
   std::string database_ = "0";  // The connection's database, or empty if it is unknown.
   /// The time of the first transient error since commands were last answered.
   std::optional<std::chrono::steady_clock::time_point> failing_since_;

@@ -25,6 +25,7 @@ class AppendChecker {
 
   std::string check() {
     for_each_read(&AppendChecker::check_writers);
+    check_required_writes();
     check_atomicity();
     for_each_read(&AppendChecker::extend_version_order);
     for_each_read(&AppendChecker::order_read);
@@ -100,6 +101,19 @@ class AppendChecker {
     const KeyUse* own = write_of(id, read.key);
     if (is_seen[id] != (own != nullptr && own < &read)) {
       fail("a transaction does not read its own writes in order", {id});
+    }
+  }
+
+  /// A request that has taken effect shows that the writes before it in its pipeline have too.
+  void check_required_writes() {
+    for (uint32_t id = count(); id-- > 0;) {
+      if (const uint32_t write = calls_[id].required; write != kNoCall && is_applied(id)) {
+        if (calls_[write].result == Result::kAborted) {
+          fail("a request took effect behind a write that had failed", {write, id});
+        }
+        observed_us_[write] = std::min(observed_us_[write], observed_us_[id]);
+        graph_.add_edge(write, id);
+      }
     }
   }
 

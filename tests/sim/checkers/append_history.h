@@ -38,6 +38,8 @@ struct AppendCall {
   Result result = Result::kUnknown;
   Guarantee guarantee = Guarantee::kSerializable;
   uint32_t predecessor = kNoCall;  // The previous request in the same pipeline.
+  /// The last write before it in a strict pipeline, without which it must not take effect.
+  uint32_t required = kNoCall;
 };
 
 [[nodiscard]] std::string describe(uint32_t id, const AppendCall& call);

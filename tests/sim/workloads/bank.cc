@@ -7,6 +7,8 @@
 #include "protocol/record/key_codec.h"
 #include "replication/colocation/footprint.h"
 #include "replication/colocation/procedure_order.h"
+#include "replication/colocation/snapshot_check.h"
+#include "replication/ports/pipeline_status.h"
 #include "replication/types/execution/fingerprint.h"
 #include "tests/sim/workloads/workload_client.h"
 
@@ -31,6 +33,7 @@ class BankClient final : public WorkloadClient {
   static constexpr uint64_t kRequestEveryUs = 60'000;
   static constexpr uint64_t kRetryUs = 500'000;
   static constexpr uint64_t kRecoveryUsMax = 15'000'000;
+  static constexpr uint64_t kSnapshotDelayUsMax = 20'000;
   static constexpr int64_t kOverdraftMax = 3;
 
   /// A script or transaction under construction. Each step has a matching KeyUse for the checker.
@@ -47,6 +50,15 @@ class BankClient final : public WorkloadClient {
     colocation::ProcedureOrder::Entry entry = {};
   };
 
+  /// A read of several keys without locks, as for MGET.
+  struct Snapshot {
+    uint32_t id = 0;  // The number of its call in the checker.
+    colocation::SnapshotCheck check;
+    std::string entries = {};
+    size_t unanswered = 0;
+    bool has_failed = false;
+  };
+
   BankChecker& checker() { return checker_.bank(workload_); }
   uint64_t now_us() { return cluster_.queue().now_us(); }
 
@@ -56,9 +68,11 @@ class BankClient final : public WorkloadClient {
     }
     node_ = choose_node();
     const OnReply then = [this](const AppendCall&, const Reply&) { think(); };
-    const uint64_t choice = prng_.below(20);
+    const uint64_t choice = prng_.below(24);
     const std::vector<uint32_t> keys = shuffled(kBankKeys);
-    if (cluster_.plan().flush_every_ms != 0) {
+    if (choice >= 22) {
+      read_snapshot(keys);
+    } else if (cluster_.plan().flush_every_ms != 0) {
       choice < 15 ? send_script(transfer(), then) : audit();
     } else if (choice < 4) {
       send_script(transfer(), then);
@@ -77,6 +91,8 @@ class BankClient final : public WorkloadClient {
                   then);
     } else if (choice < 18) {
       race_with_commit(keys[0], keys[1]);
+    } else if (choice >= 20) {
+      send_strict_pipeline();
     } else {
       send_single({kRead, keys[0]}, [this, keys, then](const AppendCall&, const Reply&) {
         send_single({kRead, keys[1]}, then);
@@ -239,6 +255,136 @@ class BankClient final : public WorkloadClient {
       second.call.predecessor = checker().next_id() - 1;
     }
     send_script(second, then);
+  }
+
+  bool is_strict(uint32_t key) const {
+    const Plan& plan = cluster_.plan();
+    const uint32_t index = key_of(workload_, key);
+    return plan.is_strict(index) && !plan.is_sloppy(index) &&
+           2U * plan.read_quorum(index) > plan.replicas &&
+           (key < kBankAccounts || key >= kBankStrings);
+  }
+
+  /// Reads all accounts, or a few keys of any kind. A result that passes the check must be
+  /// serializable like that of a transaction.
+  void read_snapshot(std::vector<uint32_t> keys) {
+    const bool is_audit = cluster_.plan().flush_every_ms != 0 || prng_.one_in(2);
+    is_audit ? void(keys = shuffled(kBankAccounts)) : keys.resize(3);
+    if (!std::ranges::all_of(keys, [this](uint32_t key) { return is_strict(key); })) {
+      return think();
+    }
+    AppendCall call{.uses = {}, .began_us = now_us(), .result = Result::kAborted};
+    for (const uint32_t key : keys) {
+      call.uses.push_back({kRead, key});
+    }
+    const auto snapshot = std::make_shared<Snapshot>(
+        Snapshot{checker().next_id(), colocation::SnapshotCheck(keys.size())});
+    checker().add(std::move(call));
+    read_round(snapshot, /*is_first=*/true, [=, this] {
+      read_round(snapshot, /*is_first=*/false, [=, this] {
+        AppendCall& read = checker().call(snapshot->id);
+        if (snapshot->check.is_one_moment()) {
+          read.result = Result::kCommitted;
+          read.ended_us = now_us();
+          if (is_audit && !are_transfers_whole(snapshot->entries)) {
+            cluster_.oracle().fail("a read without locks finds half of a transfer in '" +
+                                   snapshot->entries + "': " + describe(snapshot->id, read));
+          }
+        }
+        cluster_.probes().add(snapshot->check.is_one_moment() ? "snapshot_valid" : "snapshot_torn");
+        think();
+      });
+    });
+  }
+
+  /// Reads each key after a random delay. Calls `then` if all reads succeed.
+  void read_round(const std::shared_ptr<Snapshot>& snapshot, bool is_first,
+                  const std::function<void()>& then) {
+    using colocation::SnapshotCheck;
+    snapshot->unanswered = checker().call(snapshot->id).uses.size();
+    for (size_t i = 0; i < snapshot->unanswered; ++i) {
+      Request request = request_for(checker().call(snapshot->id).uses[i], '.');
+      request.operation.flags |=
+          is_first ? SnapshotCheck::kFirstFlags : SnapshotCheck::kSecondFlags;
+      const auto take = [=, this](Reply&& reply) {
+        if (write_result_of(reply) != WriteResult::kAcked) {
+          snapshot->has_failed = true;
+        } else if (is_first) {
+          snapshot->check.note_first(i, reply.outcome);
+          snapshot->entries += entries_read(reply.outcome);
+          checker().call(snapshot->id).uses[i].seen = writers_of(entries_read(reply.outcome));
+        } else {
+          snapshot->check.note_second(i, reply.outcome);
+        }
+        if (--snapshot->unanswered == 0) {
+          snapshot->has_failed ? think() : then();
+        }
+      };
+      cluster_.queue().after(prng_.below(kSnapshotDelayUsMax),
+                             [=, this] { cluster_.ask(node_, request, take); });
+    }
+  }
+
+  /// Returns the strict keys that the same thread of the node serves. A session does not let strict
+  /// commands for different threads overlap.
+  std::vector<uint32_t> strict_keys_of_one_thread() {
+    SimNode& node = cluster_.node(node_);
+    if (!node.is_up() || !node.is_serving() ||
+        (cluster_.plan().key_locations > 1 && node.cluster_config()->log_groups.lanes > 1)) {
+      return {};
+    }
+    const auto thread_of = [&](uint32_t key) {
+      return node.index_of_partition(cluster_.keys()[key_of(workload_, key)].partition);
+    };
+    std::vector<uint32_t> keys = shuffled(kBankKeys);
+    std::erase_if(keys, [&, thread = thread_of(keys.front())](uint32_t key) {
+      return !is_strict(key) || thread_of(key) != thread;
+    });
+    return keys;
+  }
+
+  /// Pipelines commands and transactions on any groups. They must take effect in order, and none
+  /// without the writes before it.
+  void send_strict_pipeline() {
+    const std::vector<uint32_t> keys = strict_keys_of_one_thread();
+    if (keys.empty()) {
+      return think();
+    }
+    PipelineStatus& status = statuses_.emplace_back();
+    const auto unanswered = std::make_shared<uint64_t>(prng_.between(3, 8));
+    uint32_t previous = AppendCall::kNoCall;
+    uint32_t last_write = AppendCall::kNoCall;
+    for (uint64_t count = *unanswered; count != 0; --count) {
+      const KeyUse use{prng_.one_in(3) ? kRead : kAppend, keys[prng_.below(keys.size())]};
+      const uint32_t other = (use.key + 1) % kBankAccounts;
+      const bool is_script = use.kind == kAppend && prng_.one_in(5);
+      Script script;
+      add(script, use).compute = nullptr;
+      if (is_script) {
+        add(script, {kAppend, other}).compute = nullptr;
+      }
+      Request request = is_script ? procedure(script.program) : request_for(use, '.');
+      request.operation.pipeline = {&status, /*writes=*/use.kind == kAppend};
+      request.connection = number_;
+      const uint32_t id = checker().next_id();
+      script.call.began_us = now_us();
+      script.call.predecessor = std::exchange(previous, id);
+      // A simulated script is rolled back while its keys migrate.
+      const bool is_required =
+          use.kind == kAppend && (!is_script || cluster_.plan().key_locations == 1);
+      script.call.required = is_required ? std::exchange(last_write, id) : last_write;
+      checker().add(std::move(script.call));
+      cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
+        record(checker().call(id), is_script, reply);
+        checker().call(id).guarantee = Guarantee::kSerializable;
+        check_reply(id, reply, /*has_time_limit=*/false);
+        cluster_.probes().add("strict_pipeline_request");
+        cluster_.probes().add("refused_behind_failure", reply.outcome.follows_failure ? 1 : 0);
+        if (--*unanswered == 0) {
+          think();
+        }
+      });
+    }
   }
 
   /// Pipelines scripts on any groups by the rules of the server's sessions. Each must follow the
@@ -486,6 +632,7 @@ class BankClient final : public WorkloadClient {
   const size_t workload_;  // The index of the bank, which is always the plan's last workload.
   Number node_ = 0;
   std::deque<Pipelined> pipeline_;
+  std::deque<PipelineStatus> statuses_;  // A request may outlast the client's timeout.
   colocation::ProcedureOrder order_;
   Number pipeline_node_ = 0;
   std::shared_ptr<const membership::ClusterConfig> pipeline_config_;

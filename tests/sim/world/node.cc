@@ -1082,7 +1082,7 @@ void SimNode::take(ClientToken token, Request request) {
                                  cluster_.queue().now_us());
   }
   if (routing_ != nullptr && request.is_by_name) {
-    return routing_->submit(token, request.operation);
+    return routing_->submit(token, request.operation, request.connection);
   }
   shard_of_partition(request.operation.key.partition)
       .submit(token, request.operation, request.write, request.connection,

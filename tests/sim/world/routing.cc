@@ -93,9 +93,15 @@ void SimRouting::set_alive(NodeId member, bool is_up) {
   }
 }
 
-void SimRouting::submit(ClientToken token, const Operation& operation) {
+/// Only strict requests keep their connection.
+void SimRouting::submit(ClientToken token, const Operation& operation, uint64_t connection) {
   node_.cluster().probes().add("asked_while_migrating", router_.is_migrating() ? 1 : 0);
-  router_.submit(token, operation, now_ms() + node_.cluster().plan().request_timeout_ms);
+  const bool is_strict = operation.pipeline.status != nullptr;
+  if (is_strict) {
+    connections_[token] = connection;
+  }
+  router_.submit(token, operation, now_ms() + node_.cluster().plan().request_timeout_ms,
+                 is_strict ? connection + 1 : 0);
 }
 
 bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
@@ -117,9 +123,11 @@ void SimRouting::send(ClientToken token, const Operation& operation) {
   Operation kept = operation;
   kept.key = node_.cluster().keys()[node_.cluster().key_index(operation.key)];
   kept.value.own();
+  const auto known = connections_.extract(token);
+  const uint64_t connection = known.empty() ? coordinator::kNoConnection : known.mapped();
   node_.post(static_cast<uint8_t>(node_.index_of_partition(kept.key.partition)),
-             [this, token, kept] {
-               node_.shard_of_partition(kept.key.partition).submit(token, kept, kNone);
+             [this, token, kept, connection] {
+               node_.shard_of_partition(kept.key.partition).submit(token, kept, kNone, connection);
              });
 }
 

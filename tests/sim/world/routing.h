@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -27,7 +28,7 @@ class SimRouting final : private colocation::RoutePorts, private colocation::Mig
 
   void set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config);
   void set_alive(NodeId member, bool is_up);
-  void submit(ClientToken token, const Operation& operation);
+  void submit(ClientToken token, const Operation& operation, uint64_t connection);
   bool has_migrated(const KeyRef& key) {
     return router_.migrator().is_key_migrated(std::string(key.key));
   }
@@ -63,6 +64,7 @@ class SimRouting final : private colocation::RoutePorts, private colocation::Mig
   colocation::MigrationDriver migration_driver_;
   std::set<NodeId> up_;
   std::set<ClientToken> sent_;  // The client requests that have not been answered yet.
+  std::map<ClientToken, uint64_t> connections_;  // Those of the strict requests in the router.
   bool is_tick_due_ = false;
 };
 

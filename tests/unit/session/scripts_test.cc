@@ -150,11 +150,10 @@ TEST_F(ScriptsTest, ASloppyReadAfterWatchMakesExecFail) {
   EXPECT_THAT(run(multi_of({"SET a 1"})), testing::EndsWith("*-1\r\n"));
 }
 
-TEST_F(ScriptsTest, StrictOrderRunsOneCommandAtATime) {
-  worker_.settings().strict_pipeline_order = true;
-  receive(session_, line("SET a 1") + line("SET b 1") + incr_script("c"));
-  EXPECT_EQ(in_flight(), 1U);
-  EXPECT_EQ(serve_all(), "+OK\r\n+OK\r\n:1\r\n");
+TEST_F(ScriptsTest, AStrictCommandWaitsForATransactionOfAnotherGroup) {
+  receive(session_, multi_of({"INCR a", "INCR a"}) + line("SET b 1"));
+  EXPECT_EQ(in_flight(), 1U) << "The transaction could be given back and sent again.";
+  EXPECT_THAT(serve_all(), testing::EndsWith(":1\r\n:2\r\n+OK\r\n"));
 }
 
 TEST_F(ScriptsTest, TheHomeIsThePartitionThatIsNamedMostOften) {

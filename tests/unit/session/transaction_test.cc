@@ -57,26 +57,21 @@ TEST_F(TransactionTest, ATransactionThatFallsBackIsSentLikeAPipeline) {
   EXPECT_EQ(sent(session_), "+OK\r\n+OK\r\n$-1\r\n+OK\r\n");
 }
 
-TEST_F(TransactionTest, AStrictPipelineSurvivesTheFallbackOfATransactionBeforeIt) {
-  worker_.settings().strict_pipeline_order = true;
+TEST_F(TransactionTest, AStrictPipelineAcrossGroupsWaitsForATransactionAndIsGathered) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kNo;
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("EXEC") +
-                        line("SET x 1") + line("SET y 1"));
-  roll_back();
-  for (size_t answered = 0; answered < 2; ++answered) {
-    ASSERT_GT(asked(), answered);
-    worker_.service().answer(answered);
-    worker_.hub().begin_iteration();
-    worker_.hub().resume();
-  }
-  ASSERT_EQ(asked(), 3U) << "The last two SETs are sent as one transaction.";
+                        "SET a 1\r\nSET b 1\r\nSET a 2\r\nSET b 2\r\n");
+  ASSERT_EQ(asked(), 1U);
+  answer(0);
+  ASSERT_EQ(asked(), 2U) << "The four SETs are sent as one transaction.";
   EXPECT_EQ(worker_.service().asked().back().operation.modification, Modification::kProcedure);
 }
 
 TEST_F(TransactionTest, AStrictPipelineOfATrackingClientRunsCommandByCommand) {
-  worker_.settings().strict_pipeline_order = true;
+  worker_.settings().sloppy_quorum = SloppyQuorum::kNo;
   worker_.hub().tracking().start(session_, {});
-  receive(session_, line("SET x 1") + line("SET y 1"));
-  ASSERT_EQ(asked(), 1U);
+  receive(session_, "SET a 1\r\nSET b 1\r\nSET a 2\r\nSET b 2\r\n");
+  ASSERT_EQ(asked(), 4U);
   EXPECT_EQ(worker_.service().asked().back().operation.kind, OpKind::kSet);
 }
 

@@ -331,7 +331,9 @@ ImportTarget::ImportTarget(RetryingClient& server, const std::string& key, bool 
       overwrites_(overwrites),
       store_(server, key),
       slots_(checkpoint().slots),
-      word_bytes_max_(server.max_bulk_length()) {}
+      word_bytes_max_(server.max_bulk_length()) {
+  server.relax_pipeline_order();
+}
 
 void ImportTarget::set_source(const std::string& address, const std::string& slots) {
   Checkpoint next = checkpoint();

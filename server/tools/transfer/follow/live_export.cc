@@ -103,6 +103,7 @@ class LiveExport {
   void run() {
     check_servers();
     leave_keys_untouched(source_);
+    source_.relax_pipeline_order();
     leave_keys_untouched(target_);
     copy_changes();
     sweep(Sweep::kCopy);
