@@ -9,7 +9,7 @@ from harness.cluster import Cluster
 from harness.placement import Placement
 
 ROUNDS = 60
-DIRECTIVES = {"storage-engine": "memory", "workers": 2, "request-timeout-ms": 10_000}
+DIRECTIVES = {"storage-engine": "memory", "workers": 2, "log-groups": 1, "auto-colocation": "no", "request-timeout-ms": 10_000}
 
 
 def kinds_of(replies):
