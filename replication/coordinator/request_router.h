@@ -63,6 +63,7 @@ class RequestRouter {
   [[nodiscard]] bool admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void restore_operation(CoordinatedOp& op);
   void start_peer_timer(CoordinatedOp& op, Now now);
+  void hold(CoordinatedOp& op, const Operation& operation, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
   bool is_first_choice(const CoordinatedOp& op) const;
   NodeId next_candidate(const CoordinatedOp& op, QuorumScope scope) const;

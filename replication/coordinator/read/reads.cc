@@ -627,6 +627,9 @@ void Reads::answer(Op& op, Now now) {
   if ((op.flags & op_flag::kWantFingerprint) != 0) [[unlikely]] {
     types::note_reaped(core_.round_marks.rounds(op.key.partition()).committed, &outcome);
   }
+  if ((op.flags & op_flag::kWantHistory) != 0) {
+    outcome.detail = ReapedHistory{core_.round_marks.stamp_floor(op.key.partition())};
+  }
   if (!try_build_reply(op, &outcome)) {
     answer_in_background(op, std::move(outcome));
     return waits ? void() : end(op, now);
