@@ -88,6 +88,7 @@ nav:
       - Leaders and log groups: design/leader.md
       - Transactions and scripts: design/transactions.md
       - Data types: design/types.md
+      - Blocking commands: design/blocking.md
       - Storage: design/storage.md
       - Repair: design/repair.md
       - Membership: design/membership.md

@@ -250,9 +250,7 @@ void fields(auto& io, Of<LeaderMessage> auto& message) {
 void fields(auto& io, Of<Await> auto& message) {
   io(message.id);
   io.choice(message.part, AwaitStatus::kEnd);
-  io(message.type);
-  io.flags(message.takes);
-  io.varint(message.since, message.seen);
+  io.varint(message.seen);
   io(message.key);
 }
 

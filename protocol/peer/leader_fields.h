@@ -94,10 +94,11 @@ void fields(auto& io, Of<AppendReply> auto& reply) {
 }
 
 void fields(auto& io, Of<TransactionStep> auto& step) {
-  io.choice(step.kind, TransactionStep::Kind::kWound);
+  io.choice(step.kind, TransactionStep::Kind::kEndWait);
   io.varint(step.number, step.now_ms, step.earliest_now_ms);
   io(step.incarnation, step.age.began, step.age.home, step.transaction, step.tag);
-  io(step.keys, step.effects);
+  io(step.keys, step.effects, step.blocked);
+  io.check(step.kind < TransactionStep::Kind::kCall || step.blocked.has_value());
 }
 
 void fields(auto& io, Of<LockedKey> auto& key) {
@@ -135,7 +136,7 @@ void fields(auto& io, Of<ExecuteRequest> auto& request) {
   io.varint(request.term, request.attempt, request.grouping);
   io(request.requester, request.leader, request.id, request.after, request.finished_below);
   io(request.is_in_doubt, request.interruptions, request.replicas, request.synced, request.dot);
-  io(request.step, request.site);
+  io(request.step, request.site, request.blocking);
   if constexpr (kIsReader<decltype(io)>) {
     std::optional<Operation> operation;
     io(operation);
@@ -148,7 +149,7 @@ void fields(auto& io, Of<ExecuteRequest> auto& request) {
 }
 
 void fields(auto& io, Of<ExecuteReply> auto& reply) {
-  io.choice(reply.status, ExecuteReply::Status::kInterrupted);
+  io.choice(reply.status, ExecuteReply::Status::kParked);
   io.varint(reply.attempt);
   io(reply.requester, reply.id, reply.interruptions, reply.step, reply.versions);
   io.optional(reply.outcome, [&io](auto& outcome) {

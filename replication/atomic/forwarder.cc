@@ -63,6 +63,9 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   Request& request =
       queue.emplace_hint(queue.end(), last_sequence_, Request{std::move(submission)})->second;
   request.submitted_us = request.progress_us = now.mono_us;
+  if (request.message.blocking.ticket != 0) {
+    waits_[request.message.blocking.ticket] = {group, last_sequence_};
+  }
   if (const LeaderLocator::Route route = locator_.route(group, now); route) {
     send(group, queue, request, route, now);
   }
@@ -88,6 +91,21 @@ void Forwarder::set_site(uint16_t group, Stamp sequence, std::shared_ptr<const S
          next->second.message.attempt == 0;
        ++next) {
     send(group, queue, next->second, route, now);
+  }
+}
+
+void Forwarder::stop_wait(uint64_t ticket, WaitStop stop, Now now) {
+  const auto found = waits_.find(ticket);
+  if (found == waits_.end()) {
+    return;
+  }
+  const auto [group, sequence] = found->second;
+  Request& request = queues_.at(group).at(sequence);
+  if (stop > request.message.blocking.stop) {
+    request.message.blocking.stop = stop;
+    if (request.sent_by) {
+      poll(group, request, now);
+    }
   }
 }
 
@@ -212,6 +230,16 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
             std::max(request.deadline_us, core_.peers.deadline_after(now.mono_us));
       }
       return;
+    case Status::kParked:
+      request.is_poll_unanswered = false;
+      request.message.blocking.has_waited = true;
+      request.deadline_us = core_.peers.deadline_after(now.mono_us + parking_us(core_));
+      if (request.message.blocking.stop == WaitStop::kNone) {
+        request.poll_at_us =
+            std::max(request.poll_at_us,
+                     request.latest_attempt.mono_us + parking_us(core_) + status_poll_us(core_));
+      }
+      return core_.ports.wake(request.client);
     case Status::kOutOfOrder:
       request.awaits_predecessor = true;
       request.sent_by = {};
@@ -234,6 +262,9 @@ void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const Exec
                        Now now) {
   Queue& queue = queues_.at(group);
   const auto request = queue.extract(sequence);
+  if (const uint64_t ticket = request.mapped().message.blocking.ticket; ticket != 0) {
+    waits_.erase(ticket);
+  }
   // If this request ends before the one that it follows, make the next request follow that earlier
   // one, so that the remaining requests stay in order.
   if (const Stamp before = request.mapped().message.after; queue.contains(before)) {
@@ -246,6 +277,12 @@ void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const Exec
   }
   if (queue.empty()) {
     queues_.erase(group);
+  }
+  if (result == Result::kRegrouped && request.mapped().message.blocking.has_waited) {
+    // The client's next request knows whether it still waits, unlike a repetition of this one.
+    ExecuteReply ended;
+    ended.outcome = std::make_shared<const Outcome>();
+    return request.mapped().then(Result::kDone, &ended, now);
   }
   request.mapped().then(result, reply, now);
 }
@@ -277,6 +314,10 @@ void Forwarder::end_failed_requests(uint16_t group, Now now) {
     if (!has_log || groups.log(group).since > grouping ||
         (grouping != groups.epoch && request.message.step == nullptr && !request.is_in_doubt())) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kRegrouped;
+    } else if (request.message.blocking.ticket != 0 && request.is_in_doubt()) {
+      // Only a leader can tell whether an element was popped, so wait for one however long it
+      // takes.
+      continue;
     } else if (cannot_elect || (falls_back && !request.is_in_doubt())) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kReturned;
     } else if (now.mono_us >= request.deadline_us) {
@@ -315,6 +356,15 @@ void Forwarder::review(uint16_t group, Now now) {
 }
 
 void Forwarder::tick(Now now) {
+  // Many blocking requests are expensive to go through. A new leader causes a review at once.
+  constexpr size_t kWaitsPerTickMax = 64;
+  if (waits_.size() > kWaitsPerTickMax && now.mono_us < review_at_us_) {
+    for (const auto& [group, queue] : queues_) {
+      static_cast<void>(locator_.route(group, now));
+    }
+    return;
+  }
+  review_at_us_ = now.mono_us + timing::kUrgentResendUs;
   for (auto next = queues_.begin(); next != queues_.end();) {
     const uint16_t group = next->first;
     review(group, now);

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "replication/atomic/leader_locator.h"
@@ -25,6 +26,11 @@ struct AttemptStart {
 /// Records that `request` must be executed again because a leader has changed. If that happens too
 /// often, the request fails; see ExecuteRequest::is_exhausted().
 void note_interruption(core::ShardCore& core, ExecuteRequest& request, AttemptStart start, Now now);
+
+/// Returns how long a leader keeps a blocking request that finds nothing.
+inline uint64_t parking_us(const core::ShardCore& core) {
+  return 1'000'000 + 20 * core.topology.farthest_us();
+}
 
 /// Sends this node's requests to their groups' leaders, and retries them by id when a leader
 /// changes or a message is lost.
@@ -57,6 +63,7 @@ class Forwarder {
     bool awaits_site = false;
     /// If true, the request is sent only while this node is the leader, and otherwise times out.
     bool stays_here = false;
+    MessageId client = 0;  // The client of a blocking request, which is woken when that is parked.
     Callback then;
   };
 
@@ -69,6 +76,8 @@ class Forwarder {
   /// Completes and sends a request that awaits its SiteView. If `view` is null, the request
   /// expires.
   void set_site(uint16_t group, Stamp sequence, std::shared_ptr<const SiteView> view, Now now);
+  /// Tells the leader to end the wait of a blocking request, if that is still pending.
+  void stop_wait(uint64_t ticket, WaitStop stop, Now now);
   void on_reply(uint16_t group, const ExecuteReply& reply, Now now);
   /// Goes through the group's pending requests. It sends those that have not been sent to the
   /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.
@@ -115,6 +124,9 @@ class Forwarder {
   Stamp last_sequence_ = 0;
   /// The pending requests of each group. Empty queues are removed.
   std::map<uint16_t, Queue> queues_;
+  /// The group and sequence number of each blocking request, indexed by ticket.
+  std::unordered_map<uint64_t, std::pair<uint16_t, Stamp>> waits_;
+  uint64_t review_at_us_ = 0;
 };
 
 /// Sends two-phase commit messages (TransactionStep) to the leaders of other groups. Each

@@ -94,6 +94,14 @@ void Leadership::for_each_log(uint16_t partition, Visit visit) const {
   }
 }
 
+void Leadership::submit_blocking(Forwarder::Submission submission, NodeId client, Now now) {
+  if (blocking_site_requests_.applies_to(submission.message.operation->operation)) {
+    blocking_site_requests_.submit(std::move(submission), client, now);
+  } else {
+    blocking_forwarder_.submit(std::move(submission), now);
+  }
+}
+
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
   if (!core_.topology.has_cluster() || message.body == nullptr) {
@@ -116,11 +124,17 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   if (const auto* request = std::get_if<ExecuteRequest>(&body)) {
     receive_request(from, message, *request, now);
   } else if (const auto* reply = std::get_if<ExecuteReply>(&body)) {
-    reply->requester == core_.self ? forwarder_.on_reply(partition, *reply, now)
-                                   : network_.send(reply->requester, partition, body, message.id);
+    if (reply->requester != core_.self) {
+      return network_.send(reply->requester, partition, body, message.id);
+    }
+    forwarder_.on_reply(partition, *reply, now);
+    blocking_forwarder_.on_reply(partition, *reply, now);
   } else if (const auto* heartbeat = std::get_if<Heartbeat>(&body)) {
     if (!heartbeat->is_reply) {
       network_.send(from, partition, Heartbeat{.is_reply = true});
+    }
+    for (const uint16_t group : std::exchange(context_.awaiting_heartbeats, {})) {
+      context_.wake(group);
     }
   } else if (const auto* versions = std::get_if<VersionReply>(&body)) {
     version_queries_.on_reply(from, *versions);
@@ -409,15 +423,6 @@ bool Leadership::run(Now now) {
       ++core_.metrics.storage_failures;
     }
   }
-  if (!core_.woken_retries.empty()) {
-    for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
-      const uint16_t group = LogContext::group_of(ticket);
-      if (Executor* executor = executor_of(group); executor != nullptr) {
-        executor->release(ticket);
-        context_.wake(group);
-      }
-    }
-  }
   if (std::exchange(role_changes_, core_.replicas.role_changes()) !=
       core_.replicas.role_changes()) {
     for (const auto& [group, is_busy] : active_) {
@@ -433,6 +438,7 @@ bool Leadership::run(Now now) {
   version_queries_.run(now);
   for (const uint16_t group : locator_.take_changed()) {
     forwarder_.review(group, now);
+    blocking_forwarder_.review(group, now);
   }
   for (const LeaderNetwork::Local& local : network_.take_local()) {
     receive(
@@ -460,6 +466,7 @@ void Leadership::tick(Now now) {
   locator_.tick(now);
   splitter_.tick(now);
   forwarder_.tick(now);
+  blocking_forwarder_.tick(now);
   key_checks_.tick(now);
   version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
@@ -476,14 +483,16 @@ void Leadership::tick(Now now) {
 
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
-         locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
-         splitter_.needs_tick() || !version_queries_.empty();
+         blocking_forwarder_.needs_tick() || locator_.needs_tick() || key_checks_.needs_tick() ||
+         core_.peers.needs_tick() || splitter_.needs_tick() || !version_queries_.empty();
 }
 
 void Leadership::expire_histories(Now now) {
   for (const auto& replica : replicas_) {
     if (replica != nullptr) {
-      replica->log().history().expire(now);
+      // A node that is cut off or has no leader will still ask for the replies of its pops.
+      replica->log().history().expire(now, /*may_be_asked=*/core_.topology.members_down() != 0 ||
+                                               replica->log().entries().has_uncommitted());
     }
   }
 }
@@ -672,7 +681,7 @@ void Leadership::on_key_changed(const KeyRef& key) {
   version_queries_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
   if (Executor* executor = executor_of(group); executor != nullptr) {
-    executor->working_set().on_key_changed(key);
+    executor->on_key_changed(key);
   }
 }
 

@@ -33,6 +33,11 @@ class Leadership final : public core::GroupLogs {
 
   Forwarder& forwarder() { return forwarder_; }
   SiteRequests& site_requests() { return site_requests_; }
+  /// Sends a blocking request to its leader. `client` is the node whose local writes it must see.
+  void submit_blocking(Forwarder::Submission submission, NodeId client, Now now);
+  void stop_wait(uint64_t ticket, WaitStop stop, Now now) {
+    blocking_forwarder_.stop_wait(ticket, stop, now);
+  }
   VersionQueries& version_queries() { return version_queries_; }
   LeaderLocator& locator() { return locator_; }
   KeyChecks& key_checks() { return key_checks_; }
@@ -121,6 +126,10 @@ class Leadership final : public core::GroupLogs {
   StringSplitter splitter_;
   VersionQueries version_queries_;
   SiteRequests site_requests_{core_, forwarder_, version_queries_};
+  /// Blocking requests have their own sequence numbers. They last long, and would keep the leaders
+  /// from dropping the replies to all later requests.
+  Forwarder blocking_forwarder_{core_, network_, locator_};
+  SiteRequests blocking_site_requests_{core_, blocking_forwarder_, version_queries_};
   LogContext context_;
   /// The log replicas, indexed by group. An element is null until it is first used.
   std::vector<std::unique_ptr<LogReplica>> replicas_;

@@ -201,6 +201,12 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   };
   atomic::SiteRequests& sites = parts_.leadership.site_requests();
   const NodeId client = op.origin.forwarded() ? op.origin.forwarding_node : core_.self;
+  if (op.operation.blocking.ticket != 0) {
+    submission.message.blocking = op.operation.blocking;
+    submission.message.after = 0;
+    submission.client = op.origin.client;
+    return parts_.leadership.submit_blocking(std::move(submission), client, now);
+  }
   op.leader_sequence = sites.applies_to(op.operation)
                            ? sites.submit(std::move(submission), client, now)
                            : parts_.leadership.forwarder().submit(std::move(submission), now);

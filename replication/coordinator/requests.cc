@@ -96,7 +96,8 @@ void Requests::refuse(CoordinatedOp& op) {
 void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   const Origin origin = claim_reply(op);
   outcome.strict = outcome.strict && !op.is_leaderless;
-  if (outcome.code == OutcomeCode::kOk) {
+  if (outcome.code == OutcomeCode::kOk &&
+      (op.stage != CoordinatedOp::Stage::kAtLeader || op.operation.blocking.ticket == 0)) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
   outcome.has_sloppy_quorum = outcome.code == OutcomeCode::kNoReplicas && has_sloppy_quorum(op);

@@ -72,6 +72,8 @@ class Peers {
   /// that other nodes have no reason to consider it dead.
   bool was_heard_recently(NodeId node, Now now) const;
 
+  /// Returns the monotonic time of the node's last message, or 0 if there was none.
+  uint64_t heard_us(NodeId node) const { return find(node).silence.heard_us; }
   /// Returns the monotonic time of the node's last busy report, or 0 if there was none.
   uint64_t busy_us(NodeId node) const { return find(node).busy_us; }
   /// Returns the monotonic time from which to measure the timeout of a wait for `nodes` that began

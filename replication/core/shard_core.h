@@ -19,7 +19,6 @@
 #include "replication/core/store/partition_scanner.h"
 #include "replication/core/store/store_waits.h"
 #include "replication/core/topology.h"
-#include "replication/core/waiting/woken_retries.h"
 #include "replication/entropy/budget.h"
 
 namespace kindred::core {
@@ -71,7 +70,6 @@ struct ShardCore {
   entropy::BackgroundBudget budget;
 
   CompletedProcedures completed_procedures;
-  WokenRetries woken_retries;
   ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};
   FieldExpiryQueue field_expiries{config.expiry_bytes_max};

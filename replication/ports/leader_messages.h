@@ -179,6 +179,7 @@ struct ExecuteRequest {
   /// The LogGroups::epoch under which the request was addressed to this log. If that has changed,
   /// the leader only looks for the reply of an earlier attempt.
   uint64_t grouping = 0;
+  Blocking blocking = {};  // A later attempt or a status query can stop the wait.
 
   RequestTag tag() const {
     return operation != nullptr ? operation->operation.tag : step != nullptr ? step->tag : 0;
@@ -207,6 +208,7 @@ struct ExecuteReply {
     /// The receiver is no longer the leader. It had begun to execute the request, but logged
     /// nothing.
     kInterrupted,
+    kParked,  // A blocking request has found nothing, and waits at the leader.
   };
   NodeId requester = 0;
   RequestId id;

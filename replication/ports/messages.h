@@ -354,19 +354,19 @@ enum class AwaitStatus : uint8_t {
   kEnd,        // The client has stopped waiting.
 };
 
-/// Tells a replica that a client is blocked on a key (docs/design/types.md). The replica responds
-/// with any number of Wake messages, each of which only means that the client should retry.
+/// Tells a replica that a client is blocked in XREAD (docs/design/blocking.md). The replica
+/// responds with any number of Wake messages, each of which only means that the client should
+/// retry.
 struct Await {
   /// Identifies the wait on the client's node. The top byte is the index of the client's worker.
   MessageId id = 0;
   AwaitStatus part = AwaitStatus::kBegin;
-  uint8_t type = 0;  // The type of collection that the client waits for.
-  /// True if the client consumes an element, like BLPOP, and false if it only reads, like XREAD.
-  bool takes = true;
-  /// When the client blocked, based on the cluster clock. Earlier clients are served first.
-  uint64_t since = 0;
-  Stamp seen = 0;  // The client wants only elements that were written after this timestamp.
+  Stamp seen = 0;  // The client wants only entries that were written after this timestamp.
   KeyRef key;
+  /// If `stop` is set, the client instead ends the wait of its request with this Blocking::ticket
+  /// on the partition of `key`. These two fields are never transmitted.
+  WaitStop stop = WaitStop::kNone;
+  uint64_t ticket = 0;
 };
 
 struct Wake {

@@ -10,6 +10,7 @@
 #include "replication/causal/state.h"
 #include "replication/causal/write.h"
 #include "replication/keyspace/key_partitions.h"
+#include "replication/ports/blocking.h"
 #include "replication/ports/key_usage.h"
 #include "replication/ring/ring.h"
 
@@ -155,17 +156,12 @@ inline constexpr OpFlags kWantContents = 1U << 12;
 inline constexpr OpFlags kOnlyRetire = 1U << 13;
 // Makes a read return the state without its values, which is enough for EXISTS and TTL.
 inline constexpr OpFlags kWithoutValues = 1U << 14;
-// Makes a pop find nothing if other clients are already blocked on the key, so that it cannot
-// overtake them.
-inline constexpr OpFlags kBehindOthers = 1U << 15;
 // Marks a command or procedure that consists of reads and mergeable writes of the operation's key,
 // so that it needs no leader.
 inline constexpr OpFlags kMergeable = 1U << 16;
 // Marks such an operation if it begins by adding data, so that it needs none of the key's existing
 // data.
 inline constexpr OpFlags kAddsFirst = 1U << 17;
-// Marks a pop that has types::Command::priority_keys.
-inline constexpr OpFlags kHasPriorityKeys = 1U << 18;
 // Makes WAIT cover all earlier writes of the key's partition.
 inline constexpr OpFlags kWholePartition = 1U << 19;
 // With kWholePartition, says that fewer than W replicas may hold those writes.
@@ -225,9 +221,7 @@ struct Operation {
   Stamp stamp_above = 0;  // A SET that the leader repeats must get a higher timestamp than this.
   Digest expected_digest = 0;  // An eviction applies only if the key still has this digest.
   uint64_t forwarded_ms = 0;   // The cluster time at which a read was forwarded, or 0.
-  /// If this is a blocked client's retry, when the client first blocked (Await::since), which
-  /// determines its place in the queue. Otherwise 0.
-  uint64_t blocked_since = 0;
+  Blocking blocking;           // It is transmitted only as part of an ExecuteRequest.
   QuorumSpec quorum;
   /// The versions that DPUT or DDEL replaces, or the versions whose replication WAIT waits for.
   ClientContext context;
@@ -346,8 +340,9 @@ struct Outcome {
   bool is_answered = false;
   /// True if a read with kWantState has left out elements of a large collection or string.
   bool is_abridged = false;
-  /// True if a pop did not run, because one of its types::Command::priority_keys has elements.
-  bool is_skipped = false;
+  /// A blocking Procedure sets this if it has found nothing. In a reply, it means that the leader
+  /// keeps the client's place for its next request.
+  bool is_waiting = false;
   /// True if a DPUT or DDEL has its quorum, but its group's leader may not have it yet.
   bool needs_confirmation = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.

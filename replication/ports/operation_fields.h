@@ -106,7 +106,7 @@ void fields(auto& io, Of<Operation> auto& operation) {
   io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms, operation.operand);
   io.varint(operation.replicas_wanted, operation.fence, operation.stamp_above,
             operation.expected_digest);
-  io.varint(operation.forwarded_ms, operation.blocked_since);
+  io.varint(operation.forwarded_ms);
   if (operation.modification == Modification::kRemoveExpiredFields) {
     io(operation.expired_by_ms);
   }
@@ -119,7 +119,7 @@ void fields(auto& io, Of<Outcome> auto& outcome) {
   io.choice(outcome.code, OutcomeCode::kDamaged);
   io.choice(outcome.unmet, QuorumPart::kDurable);
   io.flags(outcome.strict, outcome.has_value, outcome.applied, outcome.is_answered,
-           outcome.needs_confirmation, outcome.is_abridged, outcome.is_skipped);
+           outcome.needs_confirmation, outcome.is_abridged, outcome.is_waiting);
   io(outcome.needed, outcome.seen, outcome.effects, outcome.dot, outcome.context, outcome.state);
   io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms, outcome.memory_bytes);
   io(outcome.detail);

@@ -36,6 +36,8 @@ class ProcedureKeys {
   virtual uint64_t now_ms() const = 0;
   /// Whether the procedure spans partitions and has had to wait for a lock or to restart.
   virtual bool is_contended() const = 0;
+  /// Whether the procedure is a blocking command that has found nothing before.
+  virtual bool has_waited() const { return false; }
 };
 
 /// A procedure's place in its connection's pipeline (see colocation::ProcedureOrder).

@@ -2,10 +2,12 @@
 
 #include <compare>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "replication/base/request_tag.h"
 #include "replication/causal/context.h"
+#include "replication/ports/blocking.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
 
@@ -18,6 +20,8 @@ namespace kindred {
 /// which gets the lock first.
 struct LockAge {
   static constexpr uint64_t kPerMs = uint64_t{1} << 22;
+  /// The values of `began` below this belong to blocked clients whose turn has come.
+  static constexpr uint64_t kBlockedMax = uint64_t{1} << 56;
 
   uint64_t began = 0;  // The cluster time in milliseconds, times kPerMs, plus a counter.
   uint16_t home = 0;
@@ -45,6 +49,9 @@ struct TransactionStep {
     /// Like kInquire, but also reports that an older request is waiting for one of the
     /// transaction's locks.
     kWound,
+    // Between the leaders of a blocked client's keys, outside any transaction:
+    kCall,     // Tells the client's home that a key has been reserved for it.
+    kEndWait,  // The client of the home `transaction.home` no longer waits.
   };
   Kind kind = Kind::kLock;
   TransactionId transaction;
@@ -62,6 +69,8 @@ struct TransactionStep {
   std::vector<KeyHolder> keys;
   std::vector<KeyEffect> effects;
   RequestTag tag = 0;  // The tag of the procedure.
+  /// With kPrepare or kValidate, a client that has found nothing in `keys`, and now waits for them.
+  std::optional<BlockedClient> blocked = {};
 };
 
 /// A key that a participant has locked.

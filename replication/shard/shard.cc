@@ -360,7 +360,6 @@ void Shard::tick(Now now) {
   site_repair_.tick(now);
   round_lookup_.tick(now);
   reaper_.tick(now);
-  waits_.tick(now);
   const bool is_ready = core_.topology.has_cluster() && is_ready_to_leave();
   if (std::exchange(was_ready_to_leave_, is_ready) != is_ready) {
     core_.ports.replicas_changed();
@@ -406,7 +405,7 @@ bool Shard::needs_tick() const {
   return leadership_.needs_tick() || core_.relay.needs_tick() || !coordinator_.idle() ||
          !scanner_.idle() || bootstrap_.active() || ownership_handoff_.active() || sync_.active() ||
          hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
-         eraser_.active() || site_repair_.active() || waits_.active() || key_sync_.active() ||
+         eraser_.active() || site_repair_.active() || key_sync_.active() ||
          core_.page_work.active() || element_expirer_.active() || scrubber_.active() ||
          damage_repair_.active() || core_.store.has_keys_to_rewrite() || reaper_.active() ||
          round_lookup_.active();

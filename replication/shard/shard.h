@@ -187,7 +187,10 @@ class Shard {
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
-  void await(const Await& wait, Now now) { waits_.submit(wait, now); }
+  void await(const Await& wait, Now now) {
+    wait.stop != WaitStop::kNone ? leadership_.stop_wait(wait.ticket, wait.stop, now)
+                                 : waits_.submit(wait, now);
+  }
   /// Wakes the blocked clients, on any node, whose keys have new elements, and starts the pipelined
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.

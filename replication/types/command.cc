@@ -6,8 +6,7 @@ namespace kindred::codec {
 
 /// The arguments come first, so that argument_count() can read their number.
 void fields(auto& io, Of<types::Command> auto& command) {
-  io(command.args, command.name, command.resp_version, command.popped_type, command.seed);
-  io(command.memory_bytes_max, command.priority_keys);
+  io(command.args, command.name, command.resp_version, command.seed, command.memory_bytes_max);
 }
 
 }  // namespace kindred::codec

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "replication/base/small_vector.h"
 #include "replication/ports/operation.h"
@@ -22,11 +21,6 @@ struct Command {
   /// A command whose arguments multiply its reply or its writes fails with kRequestTooLarge instead
   /// of using more memory than this, not counting its largest element.
   uint64_t memory_bytes_max = uint64_t{64} << 20;
-  /// For a pop from the first non-empty of several keys, the stored keys that precede this one. If
-  /// one in the same log group has the type `popped_type`, the leader does not run the command, and
-  /// sets Outcome::is_skipped.
-  std::vector<KeyRef> priority_keys = {};
-  uint8_t popped_type = kTypeString;
 };
 
 /// Runs a command's handler on `key`, and stores the reply in the outcome's `value`. The server

@@ -35,6 +35,7 @@ void SessionHub::set_users(std::shared_ptr<const access::Users> users, access::R
   users_ = std::move(users);
   sessions_.for_each([&](Session& session) { update_user(session, *users_, why); },
                      /*with_closed=*/true);
+  renew_waits();
 }
 
 Session* SessionHub::open(std::string peer_address, std::string local_address, int file_descriptor,
@@ -244,7 +245,7 @@ void SessionHub::renew_waits() {
 bool SessionHub::unblock_client(uint64_t client_id, WaitEnd end) {
   Session* wanted = nullptr;
   sessions_.for_each([&](Session& session) {
-    if (session.info().id == client_id && session.is_waiting()) {
+    if (session.info().id == client_id && session.can_unblock()) {
       wanted = &session;
     }
   });

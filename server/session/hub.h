@@ -94,6 +94,7 @@ class SessionHub final {
 
   void pause(uint64_t for_ms, bool only_writes) {
     gate_.pause(service_->mono_ms() + for_ms, only_writes);
+    renew_waits();
   }
   void end_pause();
 

@@ -170,6 +170,8 @@ class Session final : private resp::LargeBulkSender {
   void set_waiter(Waiter* waiter);
   /// Returns whether the client is blocked on keys.
   bool is_waiting() const { return waiter_ != nullptr && listing_.timer_ms != 0; }
+  /// Returns whether a blocking command is under way, even if it has not found its keys empty yet.
+  bool can_unblock() const { return waiter_ != nullptr && !waiter_->is_ending(); }
   /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
   /// its remaining blocking commands must not pop any elements.
   bool has_abandoned_wait() const { return has_abandoned_wait_; }

@@ -56,7 +56,7 @@ enum class WaitEnd : uint8_t {
   kStopping,   // The node is shutting down.
 };
 
-/// Receives events for a command that is blocked on keys (see server/commands/common/key_wait.h).
+/// Receives events for a command that is blocked on keys (see docs/design/blocking.md).
 /// The client has no other command in flight.
 class Waiter {
  public:
@@ -64,13 +64,17 @@ class Waiter {
 
   virtual ~Waiter() = default;
   /// Called when one of the awaited keys may have data. `part` is that key's index among the
-  /// command's keys, modulo kPartsMax. Wake-ups can be spurious or repeated.
+  /// command's keys, modulo kPartsMax. For a command that consumes, it means that the leader has
+  /// parked its request. Wake-ups can be spurious or repeated.
   virtual void woken(Call& call, uint32_t part) = 0;
   /// Called when the timer set by SessionTable::set_timer() expires.
   virtual void on_timer(Call& call) = 0;
-  /// Called when the keys may have moved to other nodes. The waiter must register again.
+  /// Called when the keys may have moved to other nodes, the user's rules may have changed, or
+  /// CLIENT PAUSE begins or ends.
   virtual void owners_changed(Call& call) = 0;
   virtual void end_wait(Call& call, WaitEnd why) = 0;
+  /// Returns true after end_wait().
+  virtual bool is_ending() const = 0;
   /// Called after the command has written its reply, including an error reply.
   virtual void replied() = 0;
 };

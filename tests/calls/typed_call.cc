@@ -32,7 +32,7 @@ OpFlags write_flags(const TypedCall& call) {
     case What::kExpireFields:
       return op_flag::kMergeable;
     default:
-      return call.priority_keys.empty() ? OpFlags{0} : op_flag::kHasPriorityKeys;
+      return 0;
   }
 }
 
@@ -147,11 +147,8 @@ Operation operation_for(const KeyRef& key, const TypedCall& call) {
   }
   // A command's size and its number of arguments decide whether it runs in the background and is
   // logged in pieces. Changing this encoding therefore alters what the recorded simulator seeds do.
-  const std::string name = pack_fields(call.what, call.integer);
-  Command command{.name = name,
-                  .seed = call.seed,
-                  .priority_keys = call.priority_keys,
-                  .popped_type = call.type};
+  const std::string name = pack_fields(call.what, call.integer, call.type);
+  Command command{.name = name, .seed = call.seed};
   command.args.assign(call.arguments.begin(), call.arguments.end());
   std::string bytes;
   encode_command(command, &bytes);
@@ -160,8 +157,8 @@ Operation operation_for(const KeyRef& key, const TypedCall& call) {
 }
 
 void interpret(const Command& command, Key& key, Outcome* outcome) {
-  TypedCall call{.type = command.popped_type, .seed = command.seed};
-  PackedDecoder(command.name).read(&call.what, &call.integer);
+  TypedCall call{.seed = command.seed};
+  PackedDecoder(command.name).read(&call.what, &call.integer, &call.type);
   call.arguments.assign(command.args.begin(), command.args.end());
   ItemWriter items;
   outcome->integer = run_call(call, key, &items);

@@ -47,7 +47,6 @@ struct TypedCall {
   int64_t integer = 0;
   uint32_t seed = 0;  // It selects the members that kPop takes from a set.
   std::vector<std::string_view> arguments = {};
-  std::vector<KeyRef> priority_keys = {};  // See types::Command.
 };
 
 /// Builds the operation for a call, with the flags that the server sets for the same Redis command.

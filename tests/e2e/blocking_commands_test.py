@@ -75,7 +75,7 @@ class BlockingCommandsTest(unittest.TestCase):
             self.assertEqual(sorted(taken), wanted)
             return taken == wanted
 
-        # The first blocked client is skipped if its node does not respond within 100 ms.
+        # The first blocked client is skipped if its node is silent for 100 ms.
         self.assertTrue(any(taken_in_order(f"jobs:{attempt}") for attempt in range(3)))
 
     def test_a_batch_of_elements_is_served_in_client_arrival_order(self):
@@ -92,7 +92,7 @@ class BlockingCommandsTest(unittest.TestCase):
             self.assertEqual(sorted(taken), jobs)
             return taken == jobs
 
-        # A client may be overtaken if its node takes 25 ms to request the element.
+        # A client may be overtaken if its node is silent for 100 ms.
         self.assertGreaterEqual(sum(taken_in_order(f"jobs:{attempt}") for attempt in range(6)), 3)
 
     def test_consumers_of_a_group_are_served_in_the_order_of_their_arrival(self):
@@ -226,7 +226,6 @@ class BlockingCommandsTest(unittest.TestCase):
     def test_nothing_is_popped_for_a_disconnected_client(self):
         adder = self.client(0)
         for number in range(60):
-            # Use a new key, because a restored element may arrive during the next round.
             key = f"jobs:{number}"
             with socket.create_connection(("127.0.0.1", self.cluster.ports[number % 3])) as gone:
                 gone.sendall(f"BZPOPMIN {key} 0\r\n".encode())

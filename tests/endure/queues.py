@@ -34,7 +34,7 @@ class Queues:
         self._trial = trial
         self._moved, self._popped = Queue("{moved}"), Queue("popped")
         self._jobs = itertools.count()
-        self._unsure_pops = 0
+        self._broken_pops = 0
         self._consumers = None
         self._draining = False
 
@@ -82,7 +82,7 @@ class Queues:
                 elif last:
                     return
             except Failed as failure:
-                self._unsure_pops += failure.maybe_applied
+                self._broken_pops += failure.kind == "broken"
 
     async def check(self):
         trial, self._draining = self._trial, True
@@ -96,5 +96,5 @@ class Queues:
             trial.check_none(set(queue.done) - queue.pushed - queue.unsure, "of them refused when pushed")
         trial.check_none(self._moved.lost(), "jobs lost by BLMOVE")
         lost = len(self._popped.lost())
-        trial.check(lost <= self._unsure_pops,
-                    f"{lost} jobs lost by BRPOP, with {self._unsure_pops} broken connections or NOQUORUM")
+        trial.check(lost <= self._broken_pops,
+                    f"{lost} jobs lost by BRPOP, with {self._broken_pops} broken connections")

@@ -239,7 +239,7 @@ class Soak(Trial):
         self._workers["sidekiq"].stop()
         self._check_jobs("bullmq", lost_max=0)
         # As with Redis, a job is lost if the connection breaks while BRPOP delivers it.
-        self._check_jobs("sidekiq", lost_max=SIDEKIQ_THREADS * (self._faults.total() - self._faults["drain"]))
+        self._check_jobs("sidekiq", lost_max=len(self._workers["sidekiq"].reported("broken")))
 
     def _check_jobs(self, name, lost_max):
         queued, unsure = (set(self._processes[name].reported(word)) for word in ("queued", "unsure"))

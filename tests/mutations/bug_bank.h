@@ -165,7 +165,7 @@
   X(early_delta_merged, "a replica merges a delta before the writes on which it depends")          \
   X(batch_ignores_own_write, "a leaderless batch commits over a newer write of the same actor")    \
   X(hinted_delta_covers_all, "a delta is sent to a fallback with the key's full context")          \
-  X(woken_clients_race, "clients woken together are served by speed, not in blocking order")       \
+  X(blocked_client_overtaken, "a push does not serve the clients that are blocked on its key")     \
   X(stale_replica_kept, "a replica that missed a reap round is not emptied")                       \
   X(failed_tombstone_ignored, "a failed tombstone write leaves reap progress intact")              \
   X(changed_key_evicted, "an eviction deletes a key that has changed since")                       \
@@ -195,7 +195,7 @@
   X(entry_omits_unreplicated_value, "an entry omits a value that only the leader holds")           \
   X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
   X(fragments_truncated, "the log drops fragments before their write is applied")                  \
-  X(pop_ignores_earlier_keys, "a pop from several keys skips one that has just been filled")       \
+  X(silent_node_served, "an element is popped for a client whose node may be dead")                \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
   X(waiting_read_keeps_ttl, "a pipelined read misses the renewal of a TTL while it waits")         \
   X(undeclared_group_used, "a script overtakes its pipeline in a group that it has not declared")  \

@@ -437,23 +437,6 @@ TEST_F(PlainRequests, ReadReportsTheTimeAtWhichItFoundTheKey) {
   EXPECT_GE(run(4, get()).read_ms, expiring.expire_at_ms);  // The leader has answered.
 }
 
-TEST_F(PlainRequests, PopLeavesItsKeyAloneIfAnEarlierOneHasElements) {
-  using What = calls::What;
-  const auto change = [this](size_t key, const calls::TypedCall& request) {
-    return run(2, typed(request, key));
-  };
-  const calls::TypedCall pop{.what = What::kPop, .type = kTypeList, .integer = 1};
-  calls::TypedCall pop_second = pop;
-  pop_second.priority_keys = {get().key};
-  for (const size_t key : {size_t{0}, kOther}) {
-    change(key, {.what = What::kPush, .type = kTypeList, .arguments = {"job"}});
-  }
-  const Outcome refused = change(kOther, pop_second);
-  EXPECT_TRUE(refused.is_skipped && refused.dot.is_zero());
-  change(0, pop);
-  EXPECT_TRUE(change(kOther, pop_second).value.bytes().ends_with("job"));
-}
-
 TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
   const Stamp flush = stamp_at_ms(world_.now.cluster_ms + 300);
   world_.install_at(world_.peer(1), flush);

@@ -114,13 +114,21 @@ Outcome RemoteKeys::take_result(const KeyRef& key) {
   return *std::exchange(result_, std::nullopt);
 }
 
-void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies) {
+void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies,
+                         const BlockedClient* blocked) {
   KINDRED_ASSERT(is_idle() && !awaits_locks(),
                  "A transaction prepares only after it has all its locks.");
   std::map<uint16_t, TransactionStep> steps;
   for (KeyEffect& effect : effects_on_copies) {
     steps[term_.core.topology.log_group(effect.key.partition())].effects.push_back(
         std::move(effect));
+  }
+  for (auto name = names_.begin(); blocked != nullptr && name != names_.end(); ++name) {
+    if (const Key& key = keys_.at(name->ref().key); key.is_used) {
+      steps[key.group].keys.push_back(*name);
+      steps[key.group].blocked = *blocked;
+      term_.blocked.note_participant(blocked->id, key.group);
+    }
   }
   for (auto next = participants_.begin(); next != participants_.end();) {
     auto& [group, participant] = *next;

@@ -58,8 +58,10 @@ class RemoteKeys {
   uint64_t fingerprint(const KeyRef& key) const { return keys_.at(key.key).fingerprint; }
 
   /// Starts the prepare phase of two-phase commit. If `commits` is false, the participants discard
-  /// the writes and only confirm that the reads were valid.
-  void prepare(bool commits, std::vector<KeyEffect> effects_on_copies);
+  /// the writes and only confirm that the reads were valid. If `blocked` is set, that client waits
+  /// for the keys that were used.
+  void prepare(bool commits, std::vector<KeyEffect> effects_on_copies,
+               const BlockedClient* blocked);
   /// Returns the decision to commit, once all participants have agreed. The caller must log the
   /// record if it lists any participants.
   DecisionRecord take_decision();

@@ -130,12 +130,26 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
   if (staged_->error() || (encoder_ && encoder_->has_failed())) {
     return refuse(term_.load_failure());
   }
+  if (request.step->blocked) {
+    keep_place(*request.step, now);
+  }
   if (kind == Kind::kValidate) {
     staged_->commit_reads();
     phase_ = Phase::kEnded;
     return StepResult::confirmed(StepReply::Status::kOk);
   }
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
+}
+
+/// Lets a client wait for the keys in which it has found nothing, before they are unlocked.
+void Participant::keep_place(const TransactionStep& step, Now now) {
+  std::vector<KeyRef> keys;
+  for (const KeyHolder& key : step.keys) {
+    if (staged_->is_open(key.ref())) {
+      keys.push_back(term_.core.topology.with_partition(key.ref()));
+    }
+  }
+  term_.blocked.wait_for_home(*step.blocked, record_.transaction.home, keys, now);
 }
 
 /// Aborts the transaction in this group and returns the reply for the coordinator. Without an
@@ -284,6 +298,9 @@ void Participant::resolve(bool commits) {
     batch.must_sync = batch.must_sync || must_sync_;
     std::ranges::move(std::exchange(record_.effects, {}), std::back_inserter(batch.committed));
     logged_in_ = term_.open_index();
+    for (const WorkingKey* key : prepared_keys_) {
+      term_.blocked.on_write(key->name.ref());
+    }
   }
 }
 

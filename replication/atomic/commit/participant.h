@@ -55,6 +55,7 @@ class Participant {
   std::optional<StepResult> execute(const OwnedOperation* request);
   std::optional<StepResult> prepare(const ExecuteRequest& request, Now now);
   bool may_prepare() const;
+  void keep_place(const TransactionStep& step, Now now);
   StepResult refuse(Outcome error = {});
   void hold_prepared_keys();
   void log_record();

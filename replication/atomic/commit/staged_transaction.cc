@@ -256,6 +256,24 @@ std::vector<KeyVersion> StagedTransaction::seen_versions(bool with_writes) const
   return versions;
 }
 
+std::vector<KeyRef> StagedTransaction::used_keys() const {
+  std::vector<KeyRef> used;
+  for (const auto& [name, key] : keys_) {
+    if (key.shared != nullptr && key.is_used) {
+      used.push_back(key.name);
+    }
+  }
+  return used;
+}
+
+void StagedTransaction::reserve_written() {
+  for (const auto& [name, key] : keys_) {
+    if (key.shared != nullptr && key.is_written) {
+      term_.blocked.on_write(key.name);
+    }
+  }
+}
+
 void StagedTransaction::commit_reads() {
   for (auto& [name, key] : keys_) {
     if (key.shared != nullptr) {

@@ -65,6 +65,10 @@ class StagedTransaction {
   /// Returns the writes to this group's keys if they must be logged as a LargeWrite, and otherwise
   /// nothing.
   std::vector<LargeWrite::Change> large_changes() const;
+  /// Returns the keys of this group that the transaction has used.
+  std::vector<KeyRef> used_keys() const;
+  /// Reserves the keys of this group that the transaction has written for their blocked clients.
+  void reserve_written();
   /// Records the transaction's reads of this group in the current batch, so that the values it
   /// read become as durable as its result.
   void commit_reads();

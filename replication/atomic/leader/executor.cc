@@ -79,7 +79,15 @@ void Executor::on_request(NodeId from, MessageId transfer, const ExecuteRequest&
     request.message.attempt = message.attempt;
     request.reply_to = from;
   }
-  if (message.is_query() && is_log_progressing) {
+  Blocking& blocking = request.message.blocking;
+  blocking.has_waited |= message.blocking.has_waited;
+  if (message.blocking.stop > blocking.stop) {
+    blocking.stop = message.blocking.stop;
+    term_.blocked.resume(message.id);
+  }
+  if (request.is_parked && blocking.stop == WaitStop::kNone) {
+    reply(request, ExecuteReply::Status::kParked);
+  } else if (message.is_query() && is_log_progressing) {
     reply(request, ExecuteReply::Status::kInProgress);
   }
 }
@@ -128,20 +136,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   } else {
     request.site_writes = term_.site_writes_for(message);
   }
-
-  if (operation.blocked_since != 0 && operation.kind == OpKind::kModify) {
-    const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.group());
-    held_.emplace(ticket, message.id);
-    core.woken_retries.hold(operation.key.hash, operation.blocked_since, ticket);
-  } else {
-    queue_.push_back(&request);
-  }
-}
-
-void Executor::release(uint64_t ticket) {
-  if (const auto held = held_.extract(ticket); !held.empty()) {
-    queue_.push_back(&requests_.at(held.mapped()));
-  }
+  queue_.push_back(&request);
 }
 
 bool Executor::follows_queued(const Request& request) const {
@@ -179,6 +174,9 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     next = next->second.has_ended() ? participants_.erase(next) : std::next(next);
   }
   if (!is_handing_over) {
+    if (!term_.blocked.empty() || term_.blocked.has_changed()) {
+      serve_blocked(now);
+    }
     run_concurrent(now);
     run_queue(now);
   }
@@ -195,10 +193,53 @@ void Executor::run_concurrent(Now now) {
                              : request.background             ? finish_background(request, now)
                                                               : run_operation(request, now);
     next = is_executed ? concurrent_.erase(next) : std::next(next);
+    if (term_.blocked.has_changed()) {
+      serve_blocked(now);
+    }
+  }
+}
+
+/// Runs the requests of the blocked clients whose turn has come. They join the batch of the write
+/// even if it counts as full, unless their replies are very large.
+void Executor::serve_blocked(Now now) {
+  constexpr size_t kBatchBytesMax = size_t{8} << 20;
+  do {
+    for (const BlockedClients::Call& call : term_.blocked.take_calls(now)) {
+      take_call(call, now);
+    }
+  } while (term_.blocked.has_changed() && term_.batch.bytes < kBatchBytesMax);
+}
+
+void Executor::take_call(const BlockedClients::Call& call, Now now) {
+  using Kind = BlockedClients::Call::Kind;
+  const auto found = requests_.find(call.request);
+  if (found == requests_.end()) {
+    return;
+  }
+  Request& request = found->second;
+  if (call.kind == Kind::kCancel) {
+    request.message.blocking.has_waited = true;
+    request.message.blocking.stop = WaitStop::kAtOnce;
+  }
+  if (!std::exchange(request.is_parked, false)) {
+    return;  // It is under way, and run_procedure() will notice.
+  }
+  if (call.kind == Kind::kRenew) {
+    Outcome waiting;
+    waiting.is_waiting = true;
+    complete(request, std::move(waiting));
+    return;
+  }
+  const RequestScope scope(request.message.tag());
+  request.procedure = term_.core.ports.make_procedure(request.operation());
+  request.arrived_us = now.mono_us;
+  if (term_.batch.has_large_write || !try_execute(request, now)) {
+    request.is_concurrent ? concurrent_.push_back(&request) : queue_.push_front(&request);
   }
 }
 
 void Executor::tick(Now now) {
+  term_.blocked.tick(now);
   if (!term_.working_set.is_eviction_due(now)) {
     return;
   }
@@ -217,6 +258,9 @@ void Executor::run_queue(Now now) {
       queue_.erase(position);
     } else if ((*position)->is_concurrent) {
       concurrent_.splice(concurrent_.end(), queue_, position);
+    }
+    if (term_.blocked.has_changed()) {
+      serve_blocked(now);
     }
   }
 }
@@ -245,6 +289,14 @@ bool Executor::try_execute(Request& request, Now now) {
       operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
   }
+  if (request.message.blocking.ticket != 0 && is_procedure) {
+    if (!std::exchange(request.is_attached, true)) {
+      term_.blocked.attach(request.message, now);
+    }
+    if (request.message.blocking.is_cancelled()) {
+      return complete(request, Outcome{});
+    }
+  }
   if (!term_.log.are_sources_released() || term_.core.topology.cluster().barrier != 0) {
     // A source may be waiting for a transaction in doubt, and a barrier's owner may have failed.
     // Refuse the request before it times out, so that its client knows that nothing was applied.
@@ -264,30 +316,22 @@ bool Executor::try_execute(Request& request, Now now) {
   }
   // Start loading the keys before checking whether the request must wait, so that the loads of all
   // queued requests overlap.
-  if (!load_declared_keys(request, now) || follows_queued(request)) {
+  if (!load_declared_keys(request, now) || !may_write(request, now) || follows_queued(request)) {
     return false;
-  }
-  if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
-      would_overtake_waiters(operation)) {
-    return complete(request, Outcome{});
   }
   return is_procedure ? run_procedure(request, now) : run_operation(request, now);
 }
 
-/// Returns true if a new blocking pop must queue behind the clients that wait for its key. Across a
-/// WAN, queueing costs several round trips, so the pop may take an element that none of them needs.
-bool Executor::would_overtake_waiters(const Operation& operation) {
-  const size_t takers = term_.core.key_changes.takers(operation.key.hash);
-  if (takers == 0 || term_.log.distance_us() == 0) {
-    return takers != 0;
+/// Returns false while a write must wait, so that its keys' blocked clients can join its batch.
+bool Executor::may_write(const Request& request, Now now) {
+  if (term_.blocked.empty() || request.is_attached || request.operation().kind == OpKind::kRead) {
+    return true;
   }
-  const types::StagedKey& key = term_.working_set.get(operation.key).current;
-  const auto is_poppable = [](uint8_t type) { return type == kTypeList || type == kTypeSortedSet; };
-  if (key.is_large()) {
-    return !is_poppable(key.collection()->type()) || key.collection()->count() <= takers;
+  bool is_admitted = true;
+  for (const KeyRef& key : request.declared_keys()) {
+    is_admitted &= term_.blocked.admits_write(key, request.arrived_us, now);
   }
-  return std::cmp_less_equal(
-      std::ranges::count_if(key.head().siblings, is_poppable, &Sibling::type), takers);
+  return is_admitted;
 }
 
 bool Executor::answer_from_history(Request& request) {
@@ -350,12 +394,13 @@ bool Executor::is_checked(Request& request, Now now) {
 
 /// Returns true if the request must wait because another request has locked its key. A write always
 /// queues for the lock. A read waits only if the lock holder may already have committed in another
-/// group, or may extend the TTL of a key that the read would report as expired.
+/// group, or may extend the TTL of a key that the read would report as expired, or if the key is
+/// reserved for blocked clients.
 bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
   if (key.lock.holder == nullptr) {
     return false;
   }
-  if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
+  if (request.operation().kind == OpKind::kRead && request.lock == nullptr && !key.is_reserved) {
     if (!key.is_open || key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
       return key.prepared.has_value();
     }
@@ -402,62 +447,12 @@ bool Executor::run_operation(Request& request, Now now) {
     request.awaits_repair = damage.is_repairing(operation.key.hash);
     return !request.awaits_repair && complete(request, term_.load_failure(operation.key.hash));
   }
-  if (std::optional<Outcome> instead; has_priority_keys(operation, now, &instead)) {
-    request.lock.reset();  // The holder of a priority key may be waiting for this key.
-    return instead && complete(request, std::move(instead));
-  }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
     return run_read(request, key, now);
   }
   return purpose == ExecuteRequest::Purpose::kExecute ? run_write(request, operation, key, 0, now)
                                                       : order_plain_write(request, key, now);
-}
-
-/// Returns true if a pop must not run, because one of its Command::priority_keys may have
-/// elements. It then sets `outcome`, unless the request has to wait for one of those keys.
-bool Executor::has_priority_keys(const Operation& operation, Now now,
-                                 std::optional<Outcome>* outcome) {
-  if (operation.modification != Modification::kCommand ||
-      !operation.has_flag(op_flag::kHasPriorityKeys)) {
-    return false;
-  }
-  types::Command pop;
-  if (!types::decode_command(operation.value.bytes(), &pop)) {
-    return false;  // Executing it reports the error.
-  }
-  std::vector<WorkingKey*> keys;
-  bool are_ready = true;
-  for (const KeyRef& name : pop.priority_keys) {
-    const KeyRef placed = term_.core.topology.with_partition(name);
-    if (term_.core.topology.log_group(placed.partition) != term_.group()) {
-      continue;
-    }
-    WorkingKey& key = *keys.emplace_back(&term_.working_set.get(placed));
-    if (key.prepared && key.lock.holder->error_for_waiters() != OutcomeCode::kOk) {
-      *outcome = failure(key.lock.holder->error_for_waiters());
-      return true;
-    }
-    are_ready &= !key.prepared && term_.working_set.make_ready(key, WorkingSet::Use::kPlain, now);
-  }
-  if (!are_ready) {
-    return true;
-  }
-  const uint64_t now_ms = term_.advance_time(now).now_ms;
-  for (const WorkingKey* key : keys) {
-    if (key->phase == WorkingKey::Phase::kFailed) {
-      *outcome = term_.load_failure(key->name.hash());
-      return true;
-    }
-    const State summary = key->current.is_large() ? key->current.collection()->summary() : State();
-    const Sibling* found =
-        types::winner(key->current.is_large() ? summary : key->current.head(), now_ms);
-    if (found != nullptr && found->type == pop.popped_type) {
-      outcome->emplace().is_skipped = true;
-      return true;
-    }
-  }
-  return false;
 }
 
 /// A read that continues in the background needs no lock, because it works on a snapshot.
@@ -641,10 +636,21 @@ bool Executor::runs_long_operation(Now now) const {
 }
 
 bool Executor::run_procedure(Request& request, Now now) {
+  std::optional<LockAge> turn;
+  if (request.is_attached && !request.has_begun()) {
+    if (request.message.blocking.is_cancelled()) {
+      return complete(request, Outcome{});
+    }
+    turn = request.has_turn ? std::nullopt : term_.blocked.take_turn(request.message);
+    request.has_turn |= turn.has_value();
+  }
   if (request.run == nullptr) {
     request.run =
-        std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure), now);
+        std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure),
+                                       turn ? *turn : term_.age_for(request.message, now), now);
     ++term_.core.metrics.leader_requests;
+  } else if (turn) {
+    request.run->restart_as(*turn);
   }
   std::optional<Outcome> outcome = request.run->advance(decisions_, now);
 
@@ -655,7 +661,29 @@ bool Executor::run_procedure(Request& request, Now now) {
   if (outcome && outcome->code == OutcomeCode::kOk && request.message.site != nullptr) {
     request.versions = request.run->attempt()->seen_versions();
   }
-  return outcome && complete(request, std::move(outcome));
+  return outcome && (outcome->is_waiting ? finish_unserved(request, std::move(*outcome))
+                                         : complete(request, std::move(outcome)));
+}
+
+/// Parks a blocking request that has found nothing. It is answered instead if it may not wait, or
+/// if it has written, as XREADGROUP does when it creates a consumer.
+bool Executor::finish_unserved(Request& request, Outcome outcome) {
+  const BlockedClient* client = term_.blocked.find_waiting(request.message);
+  outcome.is_waiting = client != nullptr;
+  if (client != nullptr) {
+    term_.blocked.wait_here(client->id, request.attempt()->used_keys());
+  }
+  if (client == nullptr || outcome.applied) {
+    return complete(request, std::move(outcome));
+  }
+  request.run.reset();
+  request.age.reset();
+  request.versions.clear();
+  request.is_concurrent = request.has_turn = false;
+  request.is_parked = request.message.blocking.has_waited = true;
+  term_.blocked.park(client->id);
+  reply(request, ExecuteReply::Status::kParked);
+  return true;
 }
 
 bool Executor::run_step(Request& request, Now now) {
@@ -663,6 +691,8 @@ bool Executor::run_step(Request& request, Now now) {
   const TransactionStep& step = *request.message.step;
   std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
                                          ? answer_inquiry(step)
+                                     : step.kind == Kind::kCall || step.kind == Kind::kEndWait
+                                         ? answer_wait_step(step)
                                          : try_participant_step(request.message, now);
   if (!result) {
     return false;
@@ -717,6 +747,15 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
   return StepResult::confirmed(Status::kAborted);
 }
 
+StepResult Executor::answer_wait_step(const TransactionStep& step) {
+  if (step.kind == TransactionStep::Kind::kEndWait) {
+    term_.blocked.end_for_home(step.blocked->id, step.transaction.home);
+  } else if (!term_.blocked.call(step.blocked->id)) {
+    return StepResult::immediate(StepReply::Status::kAborted);
+  }
+  return StepResult::immediate(StepReply::Status::kOk);
+}
+
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
   request.phase = Phase::kExecuted;
@@ -728,6 +767,9 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   if (std::exchange(request.site_writes, nullptr) != nullptr && request.loaded_keys != 0) {
     const WorkingKey& key = term_.working_set.get(request.operation().key);
     request.versions.push_back({key.name, key.current.head().context, term_.core.self});
+  }
+  if (!term_.blocked.empty()) {
+    note_for_blocked(request, outcome ? &*outcome : request.outcome.get());
   }
   request.run.reset();
   request.background.reset();
@@ -743,7 +785,30 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   return true;
 }
 
-/// Encodes the reply that is kept for retries. The result is empty if the reply is too large.
+/// Call it while the executed request still has its locks, so that a reservation gets them next.
+void Executor::note_for_blocked(Request& request, const Outcome* outcome) {
+  if (request.message.step == nullptr && request.run == nullptr && outcome != nullptr &&
+      !outcome->dot.is_zero()) {
+    term_.blocked.on_write(request.operation().key);
+  }
+  request.served_at = term_.blocked.take_delays(request.arrived_us);
+  const bool keeps_place = outcome != nullptr && outcome->is_waiting;
+  if (keeps_place) {
+    request.served_at.clear();  // A reservation may be waiting for the client's next request.
+  }
+  if (request.is_attached) {
+    term_.blocked.detach(request.message, keeps_place);
+  }
+}
+
+bool Executor::awaits_blocked_clients(const RequestId& id) const {
+  return std::ranges::any_of(requests_.at(id).served_at, [this](const auto& index) {
+    return *index > term_.log.entries().committed().index;
+  });
+}
+
+/// Encodes the reply that is kept for retries. The result is empty if the reply is too large. A
+/// blocked client's reply is always kept, because it is the only copy of its elements.
 Value Executor::logged_outcome(const Request& request, bool is_logged) {
   const Operation& operation = request.operation();
   const bool may_write = is_logged && operation.kind != OpKind::kRead;
@@ -751,9 +816,11 @@ Value Executor::logged_outcome(const Request& request, bool is_logged) {
   const bool has_versions = may_write && operation.modification == Modification::kProcedure;
   const std::span<const KeyVersion> versions(request.versions.data(),
                                              has_versions ? request.versions.size() : 0);
-  const bool is_kept =
-      request.outcome != nullptr && reply_bytes_of(*request.outcome) + versions.size_bytes() <=
-                                        (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
+  const size_t bytes_max = request.message.blocking.ticket != 0 ? SIZE_MAX
+                           : may_write                          ? kLoggedReplyBytesMax
+                                                                : kLoggedReadBytesMax;
+  const bool is_kept = request.outcome != nullptr &&
+                       reply_bytes_of(*request.outcome) + versions.size_bytes() <= bytes_max;
   return is_kept ? Value::taken(types::encode_logged_reply(*request.outcome, versions)) : Value();
 }
 
@@ -796,6 +863,7 @@ Executor::Batch Executor::seal(Now now) {
   if (!is_logged) {
     unlogged_.add(entry.replies, {}, now);
   }
+  term_.blocked.seal(is_logged ? entry.position.index : last.index);
   return {is_logged ? seal_entry(entry) : nullptr, std::exchange(open_, {})};
 }
 

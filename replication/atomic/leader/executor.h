@@ -37,9 +37,6 @@ class Executor {
   /// to `from` with the message id `transfer`.
   void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
                   bool is_log_progressing, Now now);
-  /// Queues the retry of a blocking command, such as BLPOP, that `ticket` identifies. The retry was
-  /// held back so that the client that has waited longest is served first.
-  void release(uint64_t ticket);
   void wake_procedure() { ++term_.procedure_wakes; }
 
   /// Executes the queued requests that are ready, until the current batch is full. Two-phase commit
@@ -50,16 +47,24 @@ class Executor {
   void tick(Now now);
 
   bool has_open_batch() const {
-    return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left();
+    return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left() ||
+           term_.blocked.awaits_seal();
   }
   /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
   const ExecuteRequest& request(const RequestId& id) const { return requests_.at(id).message; }
+  /// Returns true if the reply must wait until the clients that were blocked on the request's keys
+  /// have been served.
+  bool awaits_blocked_clients(const RequestId& id) const;
   /// Replies to a request that seal() has returned. If `error` is set, it replaces the result.
   void answer(const RequestId& id, std::optional<Outcome> error = std::nullopt);
   /// Tells the senders of all unanswered requests to retry at the next leader.
   void resign();
 
+  void on_key_changed(const KeyRef& key) {
+    term_.working_set.on_key_changed(key);
+    term_.blocked.on_key_changed(key);
+  }
   FragmentStream& fragments() { return term_.fragments; }
   WorkingSet& working_set() { return term_.working_set; }
   const WorkingSet& working_set() const { return term_.working_set; }
@@ -79,9 +84,12 @@ class Executor {
   const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }
   /// Returns true if any request is waiting for a key lock or for another group's leader. Such
   /// waits have their own timeouts.
-  bool awaits_transactions() const { return !concurrent_.empty() || decisions_.delays_any(); }
+  bool awaits_transactions() const {
+    return !concurrent_.empty() || decisions_.delays_any() || term_.blocked.has_reservations();
+  }
   bool is_busy() const {
-    return !requests_.empty() || !participants_.empty() || !decisions_.empty();
+    return !requests_.empty() || !participants_.empty() || !decisions_.empty() ||
+           !term_.blocked.empty();
   }
   bool is_idle() const {
     return !is_busy() && !has_open_batch() && term_.working_set.empty() &&
@@ -105,6 +113,12 @@ class Executor {
     /// True if the request has had to wait for a lock, the disk or another group, and so moves
     /// from `queue_` to `concurrent_`.
     bool is_concurrent = false;
+    /// For a blocking request: whether BlockedClients has been told of it, whether it waits for a
+    /// call in neither list, and whether its current run has the priority of its client's turn.
+    bool is_attached = false;
+    bool is_parked = false;
+    bool has_turn = false;
+    std::vector<BlockedClients::ServedAt> served_at;
     /// The decoded script or transaction. `run` takes it over when execution starts.
     std::unique_ptr<Procedure> procedure;
     std::unique_ptr<ProcedureRun> run;
@@ -127,6 +141,7 @@ class Executor {
 
     const Operation& operation() const { return message.operation->operation; }
     ProcedureAttempt* attempt() const { return run != nullptr ? run->attempt() : nullptr; }
+    bool has_begun() const { return attempt() != nullptr && attempt()->has_begun(); }
     std::span<const KeyRef> declared_keys() const {
       return procedure != nullptr ? procedure->declared_keys() : std::span(&operation().key, 1);
     }
@@ -135,6 +150,8 @@ class Executor {
   void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);
   void run_queue(Now now);
   void run_concurrent(Now now);
+  void serve_blocked(Now now);
+  void take_call(const BlockedClients::Call& call, Now now);
   bool follows_queued(const Request& request) const;
   const Value* earlier_outcome(const RequestId& id) const;
   // The following methods return whether the request has been executed.
@@ -150,20 +167,22 @@ class Executor {
   [[nodiscard]] bool finish_background(Request& request, Now now);
   [[nodiscard]] bool finish_large_write(Request& request);
   [[nodiscard]] bool run_procedure(Request& request, Now now);
+  [[nodiscard]] bool finish_unserved(Request& request, Outcome outcome);
   [[nodiscard]] bool run_step(Request& request, Now now);
   bool complete(Request& request, std::optional<Outcome> outcome);
 
   [[nodiscard]] bool load_declared_keys(Request& request, Now now);
-  bool would_overtake_waiters(const Operation& operation);
+  [[nodiscard]] bool may_write(const Request& request, Now now);
+  void note_for_blocked(Request& request, const Outcome* outcome);
   static Value logged_outcome(const Request& request, bool is_logged);
   [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
   [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
                                                                Now now);
   StepResult answer_inquiry(const TransactionStep& step);
+  StepResult answer_wait_step(const TransactionStep& step);
   [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
   void open_key(Request& request, WorkingKey& key, Now now);
-  bool has_priority_keys(const Operation& operation, Now now, std::optional<Outcome>* outcome);
   void reply(const Request& request, ExecuteReply::Status status);
 
   TermState term_;
@@ -176,8 +195,6 @@ class Executor {
   /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
   /// requests that wait for a lock, a background thread or another group.
   std::list<Request*> concurrent_;
-  /// Blocked clients' retries that are waiting for release(), indexed by ticket.
-  std::map<uint64_t, RequestId> held_;
   std::vector<RequestId> open_;
   /// The replies of read-only batches, which have no log entry of their own. They are added to the
   /// next entry. Otherwise a retried read could run again and see writes that came later in the

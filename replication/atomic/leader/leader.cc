@@ -363,7 +363,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   if (!executor_->working_set().read_durability().is_durable(batch.reads)) {
     return false;
   }
-  if (executor_->decisions()->delays(id)) {
+  if (executor_->decisions()->delays(id) || executor_->awaits_blocked_clients(id)) {
     return false;
   }
   const ExecuteRequest& request = executor_->request(id);

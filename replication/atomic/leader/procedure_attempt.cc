@@ -226,7 +226,8 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::send_prepares() {
   if (!encoder_->is_done()) {
     return Progress::kWaiting;
   }
-  remote_->prepare(commits_, encoder_->take());
+  remote_->prepare(commits_, encoder_->take(),
+                   outcome_.is_waiting ? term_.blocked.find_waiting(request_) : nullptr);
   phase_ = Phase::kPreparing;
   return std::nullopt;
 }
@@ -244,7 +245,8 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
   }
   term_.core.completed_procedures.set(procedure_->position(),
                                       !is_given_back_ && outcome_.code == OutcomeCode::kOk);
-  term_.batch.operations += staged_.operations();
+  // A request that is about to be parked must not fill a batch, which it would never close.
+  term_.batch.operations += outcome_.is_waiting ? 0 : staged_.operations();
   if (!commits_) {
     return Progress::kEnded;
   }
@@ -252,6 +254,9 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
   staged_.commit_reads();
   if (large_write_ == nullptr) {
     staged_.commit_writes();
+  }
+  if (!term_.blocked.empty()) {
+    staged_.reserve_written();
   }
   if (remote_ != nullptr) {
     ++term_.core.metrics.cross_partition_commits;
@@ -263,10 +268,10 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
 }
 
 ProcedureRun::ProcedureRun(TermState& term, ExecuteRequest& request,
-                           std::unique_ptr<Procedure> procedure, Now now)
+                           std::unique_ptr<Procedure> procedure, const LockAge& age, Now now)
     : term_(term),
       request_(request),
-      age_(term.age_for(request, now)),
+      age_(age),
       start_{term.core.topology.cluster().epoch, now.mono_us} {
   attempt_.emplace(term, request, std::move(procedure), age_, /*was_wounded=*/false);
 }

@@ -39,6 +39,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   bool has_begun() const { return phase_ >= Phase::kRunning; }
   /// Returns the writes that the finished attempt has read or committed.
   std::vector<KeyVersion> seen_versions() const;
+  std::vector<KeyRef> used_keys() const { return staged_.used_keys(); }
   LockOwner& locks() { return locks_; }
   /// Returns the keys that the procedure uses in other groups, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }
@@ -52,6 +53,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   uint64_t fingerprint(const KeyRef& key) override;
   uint64_t now_ms() const override { return staged_.time().now_ms; }
   bool is_contended() const override;
+  bool has_waited() const override { return request_.blocking.has_waited; }
 
   bool is_at_participant(const KeyRef& key) { return remote_ != nullptr && remote_->use(key); }
   /// A participant's copy of a key lacks its usage, so the participant has to be asked for that.
@@ -98,8 +100,14 @@ class ProcedureRun {
   /// `request` must outlive this object. The first attempt runs `procedure`, and later attempts
   /// recreate it from `request`.
   ProcedureRun(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
-               Now now);
+               const LockAge& age, Now now);
 
+  /// Starts again with a higher lock priority. The current attempt must not have begun.
+  void restart_as(const LockAge& age) {
+    attempt_.reset();
+    age_ = age;
+    restart_at_us_ = 0;
+  }
   /// Continues the procedure. Returns nullopt while it waits, and its result once it has ended. Its
   /// writes are then in the batch for the next log entry.
   [[nodiscard]] std::optional<Outcome> advance(Decisions& decisions, Now now);
@@ -111,7 +119,7 @@ class ProcedureRun {
 
   TermState& term_;
   ExecuteRequest& request_;
-  const LockAge age_;
+  LockAge age_;
   AttemptStart start_;
   std::optional<ProcedureAttempt> attempt_;
   uint64_t restart_at_us_ = 0;

@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "replication/atomic/leader/blocked_clients.h"
 #include "replication/atomic/leader/effect_encoder.h"
 #include "replication/atomic/leader/working_set.h"
 #include "replication/atomic/log/group_log.h"
@@ -77,6 +78,7 @@ class TermState {
   core::ShardCore& core;
   GroupLog& log;
   WorkingSet working_set;
+  BlockedClients blocked{context, log.group(), working_set};
   MergedChanges merged_changes{context};
   OpenBatch batch;
   FragmentStream fragments;

@@ -69,8 +69,12 @@ bool LockOwner::acquire(KeyLock& lock) {
   if (lock.holder == this || is_waiting()) {
     return lock.holder == this;
   }
-  if (lock.holder == nullptr) {
-    lock.holder = this;
+  if (lock.holder == nullptr || (lock.holder->is_reservation_ && age_ < lock.holder->age_)) {
+    if (LockOwner* passed = std::exchange(lock.holder, this); passed != nullptr) {
+      passed->held_.clear();
+      passed->awaited_ = &lock;
+      lock.waiters.insert(lock.waiters.begin(), passed);
+    }
     held_.push_back(&lock);
     return true;
   }

@@ -43,8 +43,9 @@ struct ProcedureAge {
 /// that lock or is wounded. The destructor releases all its locks.
 class LockOwner {
  public:
-  LockOwner(LogContext& context, uint16_t group, const LockAge& age)
-      : context_(context), group_(group), age_(age) {}
+  /// A reservation does no work under its lock, so it lets an older owner pass at once.
+  LockOwner(LogContext& context, uint16_t group, const LockAge& age, bool is_reservation = false)
+      : context_(context), group_(group), age_(age), is_reservation_(is_reservation) {}
   LockOwner(const LockOwner&) = delete;
   LockOwner& operator=(const LockOwner&) = delete;
   ~LockOwner();
@@ -56,8 +57,11 @@ class LockOwner {
 
   bool is_waiting() const { return awaited_ != nullptr; }
   bool has_waited() const { return has_waited_; }
+  bool is_for_blocked_client() const { return age_.began < LockAge::kBlockedMax; }
   ProcedureAge procedure_age(bool is_repeated) const {
-    return {age_.began / LockAge::kPerMs, has_waited_, is_repeated};
+    // A blocked client's priority is not a time, and its procedure never counts as long.
+    return {is_for_blocked_client() ? INT64_MAX : age_.began / LockAge::kPerMs, has_waited_,
+            is_repeated};
   }
   /// Returns true if an older request has had to wait for one of this owner's locks.
   bool is_wounded() const { return is_wounded_; }
@@ -79,6 +83,7 @@ class LockOwner {
   LogContext& context_;
   const uint16_t group_;
   const LockAge age_;
+  const bool is_reservation_;
   std::vector<KeyLock*> held_;
   KeyLock* awaited_ = nullptr;
   OutcomeCode error_for_waiters_ = OutcomeCode::kOk;
@@ -114,6 +119,7 @@ struct WorkingKey {
   KeyLock lock;
   /// If a prepared transaction writes the key, the highest version that it will write.
   std::optional<Dot> prepared;
+  bool is_reserved = false;  // True until the key's blocked clients have been served.
   bool is_in_batch = false;
   /// True if a write that bypassed the log has changed the stored key since it was loaded.
   bool is_stale = false;

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -80,6 +81,7 @@ struct LogContext {
   /// The groups that have work to do at the end of this event loop iteration. The list may
   /// contain duplicates.
   std::vector<uint16_t> runnable = {};
+  std::set<uint16_t> awaiting_heartbeats = {};  // The groups to wake when a peer answers one.
   uint32_t last_token = 0;
   /// Set while a backup keeps the leaders from starting procedures.
   std::optional<ProcedurePause> pause = std::nullopt;

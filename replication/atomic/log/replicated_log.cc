@@ -175,6 +175,7 @@ void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const D
   for (const LoggedReply& reply : replies) {
     Source& source = sources_[reply.request.source];
     source.used_us = now.mono_us;
+    source.idle_us = 0;
     source.finished_below = std::max(source.finished_below, reply.finished_below);
     auto& outcomes = source.outcomes;
     outcomes.insert_or_assign(outcomes.end(), reply.request.sequence, reply.outcome);
@@ -197,11 +198,22 @@ void RequestHistory::expire_sets(Now now) {
   }
 }
 
-void RequestHistory::expire(Now now) {
+/// A source is forgotten in two steps, so that the time for which this node was stalled does not
+/// suffice.
+void RequestHistory::expire(Now now, bool may_be_asked) {
+  constexpr uint64_t kStepUs = kHistoryRetentionMs * 1000 / 2;
+  for (auto& [id, source] : sources_) {
+    if (may_be_asked) {
+      source.used_us = now.mono_us;
+      source.idle_us = 0;
+    } else if (source.idle_us == 0 && now.mono_us > source.used_us + kStepUs) {
+      source.idle_us = now.mono_us;
+    }
+  }
   expire_sets(now);
   std::erase_if(sources_, [&](const auto& one) {
     const Source& source = one.second;
-    const bool is_idle = now.mono_us > source.used_us + kHistoryRetentionMs * 1000;
+    const bool is_idle = source.idle_us != 0 && now.mono_us >= source.idle_us + kStepUs;
     if (is_idle) {
       forget({.requests = source.outcomes.empty() ? source.finished_below
                                                   : source.outcomes.rbegin()->first});
@@ -225,10 +237,16 @@ bool RequestHistory::is_finished(const RequestId& request) const {
 }
 
 std::vector<LoggedReply> RequestHistory::replies() const {
+  // The replies travel in one message. Only those of blocking commands can be very large.
+  constexpr size_t kLargeBytesMax = size_t{512} << 20;
+  size_t large_bytes = 0;
   std::vector<LoggedReply> all;
   for (const auto& [id, source] : sources_) {
     for (const auto& [sequence, outcome] : source.outcomes) {
-      all.push_back({{id, sequence}, source.finished_below, outcome});
+      const size_t bytes = outcome.size() >= kLargeValueBytes ? outcome.size() : 0;
+      const bool fits = large_bytes + bytes <= kLargeBytesMax;
+      large_bytes += fits ? bytes : 0;
+      all.push_back({{id, sequence}, source.finished_below, fits ? outcome : Value()});
     }
   }
   return all;

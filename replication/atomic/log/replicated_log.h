@@ -119,8 +119,9 @@ class RequestHistory {
  public:
   void add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets, Now now);
   void forget(const HistoryHorizon& horizon) { horizon_.raise(horizon); }
-  /// Forgets the requests and SETs that are too old to be retried.
-  void expire(Now now);
+  /// Forgets the requests and SETs that are too old to be retried. If `may_be_asked` is set, all
+  /// requests are kept, and their time starts again.
+  void expire(Now now, bool may_be_asked = false);
 
   /// Returns the request's encoded result, or null if it is not recorded. The pointer is valid
   /// until the history changes.
@@ -137,6 +138,7 @@ class RequestHistory {
   struct Source {
     Stamp finished_below = 0;
     uint64_t used_us = 0;
+    uint64_t idle_us = 0;             // When expire() first found the source idle, or 0.
     std::map<Stamp, Value> outcomes;  // The encoded results, indexed by request sequence number.
   };
 

@@ -94,9 +94,11 @@ Forwarder::Callback SiteRequests::after_spreading(const Forwarder::Submission& s
     if (versions.empty()) {
       return then(result, reply, now);
     }
-    const auto finish = [then, kept = *reply](const std::shared_ptr<const SiteView>& view,
-                                              Now later) {
-      view != nullptr ? then(Result::kDone, &kept, later) : then(Result::kUnknown, nullptr, later);
+    // A blocked client gets its elements in any case, because they are in no other place.
+    const auto finish = [then, kept = *reply, is_blocking = asked->operation.blocking.ticket != 0](
+                            const std::shared_ptr<const SiteView>& view, Now later) {
+      view != nullptr || is_blocking ? then(Result::kDone, &kept, later)
+                                     : then(Result::kUnknown, nullptr, later);
     };
     queries_.spread(asked->key.partition(), site, std::move(versions), finish, now);
   };

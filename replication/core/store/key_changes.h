@@ -42,20 +42,12 @@ class KeyChanges {
     }
   }
 
-  /// Records the new length of a queue of blocked clients, whose key must be watched. `takes` is
-  /// true if they consume elements, like BLPOP, rather than read them, like XREAD.
-  void resize_queue(uint64_t key_hash, bool takes, size_t before, size_t after) {
-    Watched& key = watched_.at(key_hash);
+  /// Records the new length of a queue of blocked readers, whose key must be watched.
+  void resize_queue(uint64_t key_hash, size_t before, size_t after) {
     clients_ += after - before;
-    key.clients += after - before;
-    key.takers += takes ? after - before : 0;
+    watched_.at(key_hash).clients += after - before;
   }
   size_t blocked_clients() const { return clients_; }
-  /// Returns the number of clients that are waiting to consume an element of the key.
-  size_t takers(uint64_t key_hash) const {
-    const auto found = watched_.find(key_hash);
-    return found != watched_.end() ? found->second.takers : 0;
-  }
   /// The key must be watched.
   void schedule_check(uint64_t key_hash) {
     if (!std::exchange(watched_.at(key_hash).is_due, true)) {
@@ -78,7 +70,6 @@ class KeyChanges {
     uint32_t watchers = 0;
     uint64_t changes = 0;
     size_t clients = 0;
-    size_t takers = 0;
     bool is_due = false;
   };
   std::unordered_map<uint64_t, Watched> watched_;

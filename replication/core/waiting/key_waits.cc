@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <span>
 #include <utility>
 #include <vector>
 
@@ -12,34 +11,26 @@ namespace kindred::core {
 
 namespace {
 
-/// At most this many of a paged collection's elements are offered at once. Further waiters are
-/// woken after the first ones have been served.
-constexpr size_t kExaminedMax = 1024;
-
-/// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
-/// a different type.
-std::vector<Stamp> live_elements(const LocalKeyState& held, uint8_t type, uint64_t now_ms) {
-  std::vector<Stamp> stamps;
+/// Returns the timestamp of the stream's newest live element, or 0 if the key is no stream.
+Stamp newest_stream_element(const LocalKeyState& held, uint64_t now_ms) {
   if (held.large != nullptr) {
-    // All elements count as the newest one. That needs no pages, and at worst wakes extra clients.
-    if (held.large->type() == type && !held.large->is_fully_expired(now_ms)) {
-      const pages::ElementTree& elements = held.large->primary();
-      stamps.assign(std::min(elements.size(), kExaminedMax), elements.root().newest.stamp);
-    }
-    return stamps;
+    const bool is_live = held.large->type() == kTypeStream &&
+                         !held.large->is_fully_expired(now_ms) && held.large->primary().size() != 0;
+    return is_live ? held.large->primary().root().newest.stamp : 0;
   }
   const State& state = held.state;
   const auto shown = types::collection_of(state, now_ms);
-  if (!shown || shown->type != type) {
-    return stamps;
+  if (!shown || shown->type != kTypeStream) {
+    return 0;
   }
+  Stamp newest = 0;
   const ExpiryTimes expiry_times(state);
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == type && expiry_times.is_alive(sibling, now_ms)) {
-      stamps.push_back(sibling.dot.stamp);
+    if (sibling.type == kTypeStream && expiry_times.is_alive(sibling, now_ms)) {
+      newest = std::max(newest, sibling.dot.stamp);
     }
   }
-  return stamps;
+  return newest;
 }
 
 }  // namespace
@@ -59,12 +50,12 @@ bool WaitQueue::add_or_renew(const Waiter& waiter, Stamp seen, uint64_t writes, 
   return is_due_again || (is_new && !(last_wake_found_nothing_ && writes_then_ == writes));
 }
 
-bool WaitQueue::end(const Waiter& waiter) {
-  return waiting_.erase(waiter) == 0 && woken_.erase(waiter) > 0 && !waiting_.empty();
+void WaitQueue::end(const Waiter& waiter) {
+  waiting_.erase(waiter);
+  woken_.erase(waiter);
 }
 
-std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, uint64_t writes,
-                                               uint64_t now_us) {
+std::vector<WaitQueue::Waiter> WaitQueue::wake(Stamp newest, uint64_t writes, uint64_t now_us) {
   std::vector<Waiter> due;
   checked_us_ = now_us;
   if (last_wake_found_nothing_ && writes_then_ == writes) {
@@ -72,33 +63,30 @@ std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, ui
   }
   last_wake_found_nothing_ = false;
   for (auto found = waiting_.begin(); found != waiting_.end();) {
-    const auto newer = living.end() - std::ranges::upper_bound(living, found->second.seen);
-    if (static_cast<size_t>(newer) <= (takes_ ? woken_.size() : 0)) {
-      if (takes_) {
-        break;  // Later clients must not overtake this one.
-      }
+    if (newest <= found->second.seen) {
       ++found;
       continue;
     }
     due.push_back(found->first);
     auto woken = waiting_.extract(found++);
-    woken.mapped().woken_us = now_us;
     woken.mapped().writes = writes;
     woken_.insert(std::move(woken));
   }
   return due;
 }
 
-bool WaitQueue::drop_node(NodeId node) {
+void WaitQueue::drop_node(NodeId node) {
   const auto is_on_node = [node](const auto& found) { return found.first.node == node; };
   std::erase_if(waiting_, is_on_node);
-  return std::erase_if(woken_, is_on_node) > 0 && !waiting_.empty();
+  std::erase_if(woken_, is_on_node);
 }
 
 void WaitQueue::drop_unresponsive(uint64_t now_us) {
-  std::erase_if(waiting_, [now_us](const auto& found) {
+  const auto is_silent = [now_us](const auto& found) {
     return found.second.heard_us + kRenewalTimeoutUs <= now_us;
-  });
+  };
+  std::erase_if(waiting_, is_silent);
+  std::erase_if(woken_, is_silent);
 }
 
 void WaitQueue::drop_all() {
@@ -106,17 +94,12 @@ void WaitQueue::drop_all() {
   woken_.clear();
 }
 
-size_t WaitQueue::drop_woken_until(uint64_t woken_us) {
-  return std::erase_if(woken_,
-                       [woken_us](const auto& found) { return found.second.woken_us <= woken_us; });
-}
-
 /// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
 /// replica would work, but the first responsive one usually sees new elements first.
 NodeId KeyWaits::queue_node(const Await& wait) const {
   const uint16_t partition = wait.key.partition;
-  // A local read, such as XREAD, waits at the replica that will coordinate it.
-  if (!wait.takes && core_.topology.scope_of(wait.key) == QuorumScope::kLocal) {
+  // A local read waits at the replica that will coordinate it.
+  if (core_.topology.scope_of(wait.key) == QuorumScope::kLocal) {
     const auto& nearby = core_.topology.group(partition, QuorumScope::kLocal).others;
     if (core_.replicas.serves(partition)) {
       return core_.self;
@@ -166,7 +149,7 @@ KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change chang
   if (change(waiters)) {
     core_.key_changes.schedule_check(queue->first.hash);
   }
-  core_.key_changes.resize_queue(queue->first.hash, queue->first.takes, before, waiters.size());
+  core_.key_changes.resize_queue(queue->first.hash, before, waiters.size());
   if (waiters.size() > 0) {
     return std::next(queue);
   }
@@ -180,16 +163,16 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
     // This node does not store the key. The sender will repeat the message to the right replica.
     return;
   }
-  const WaitQueue::Waiter waiter{wait.since, from, wait.id};
+  const WaitQueue::Waiter waiter{from, wait.id};
   const uint64_t hash = wait.key.hash;
-  Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
+  Name name{hash, std::string(wait.key.key)};
   auto queue = queues_.find(name);
-  if (wait.part != AwaitStatus::kRenew) {
-    core_.woken_retries.cancel(hash, wait.since);
-  }
   if (wait.part == AwaitStatus::kEnd) {
     if (queue != queues_.end()) {
-      change(queue, [&](WaitQueue& waiters) { return waiters.end(waiter); });
+      change(queue, [&](WaitQueue& waiters) {
+        waiters.end(waiter);
+        return false;
+      });
     }
     return;
   }
@@ -202,8 +185,7 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   }
   if (queue == queues_.end()) {
     core_.key_changes.watch(hash);
-    queue = queues_.try_emplace(std::move(name), Queue{KeyHolder(wait.key), WaitQueue(wait.takes)})
-                .first;
+    queue = queues_.try_emplace(std::move(name), Queue{KeyHolder(wait.key), WaitQueue()}).first;
   }
   change(queue, [&](WaitQueue& waiters) {
     return waiters.add_or_renew(waiter, wait.seen, core_.key_changes.count(hash), now.mono_us);
@@ -211,7 +193,7 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
 }
 
 KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
-  return queues_.lower_bound(Name{key_hash, std::string(), 0, false});
+  return queues_.lower_bound(Name{key_hash, std::string()});
 }
 
 void KeyWaits::wake(Now now) {
@@ -235,12 +217,9 @@ void KeyWaits::serve(const Name& name, const LocalKeyState& held, Now now) {
   if (queue == queues_.end()) {
     return;
   }
-  const std::vector<Stamp> living = live_elements(held, name.type, now.cluster_ms);
+  const Stamp newest = newest_stream_element(held, now.cluster_ms);
   const uint64_t writes = core_.key_changes.count(name.hash);
-  for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
-    woken_.push_back({now.mono_us, name.hash});
-    core_.woken_retries.expect(name.hash, waiter.since,
-                               now.mono_us + core_.topology.distance_us(waiter.node));
+  for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(newest, writes, now.mono_us)) {
     answer(waiter);
   }
 }
@@ -250,20 +229,6 @@ void KeyWaits::answer(const WaitQueue::Waiter& waiter) {
     core_.ports.wake(waiter.id);
   } else {
     core_.ports.send(waiter.node, Wake{waiter.id});
-  }
-}
-
-void KeyWaits::tick(Now now) {
-  // A distant client needs a round trip to be woken and report back, and two for its command.
-  const uint64_t timeout_us = WaitQueue::kTimeoutUs + 3 * core_.topology.farthest_us();
-  while (!woken_.empty() && woken_.front().at_us + timeout_us <= now.mono_us) {
-    const Woken woken = woken_.front();
-    woken_.pop_front();
-    for (auto queue = first_of(woken.key_hash);
-         queue != queues_.end() && queue->first.hash == woken.key_hash;) {
-      queue = change(queue,
-                     [&](WaitQueue& waiters) { return waiters.drop_woken_until(woken.at_us) > 0; });
-    }
   }
 }
 
@@ -278,7 +243,10 @@ void KeyWaits::drop_unresponsive(Now now) {
 
 void KeyWaits::on_peer_down(NodeId peer) {
   for (auto queue = queues_.begin(); queue != queues_.end();) {
-    queue = change(queue, [peer](WaitQueue& waiters) { return waiters.drop_node(peer); });
+    queue = change(queue, [peer](WaitQueue& waiters) {
+      waiters.drop_node(peer);
+      return false;
+    });
   }
 }
 

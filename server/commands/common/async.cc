@@ -72,7 +72,7 @@ KeyWait& AsyncTask::begin_wait(const KeyWait::Options& options) {
     woken_keys_.assign(keys.begin(), keys.end());
     complete_one(woken);
   };
-  wait_.emplace(options, retry, [](Call& late) { late.reply().null_array(); });
+  wait_.emplace(options, retry);
   wait_->begin(call_, call_.args());
   return *wait_;
 }

@@ -24,6 +24,47 @@ constexpr std::string_view kUnblockedByStop =
 
 }  // namespace
 
+uint64_t wait_deadline_ms(Call& call, uint64_t timeout_ms) {
+  // Round up, so that the wait never ends early.
+  return timeout_ms == 0 ? 0 : (call.service().mono_us() + 999) / 1000 + timeout_ms;
+}
+
+void reply_wait_end(Call& call, session::WaitEnd end) {
+  call.slot().started_us = call.service().mono_us();
+  if (end == session::WaitEnd::kGone) {
+    call.session().mark_wait_abandoned();
+  }
+  if (end == session::WaitEnd::kUnblocked) {
+    call.error(kUnblockedByClient);
+  } else if (end == session::WaitEnd::kStopping) {
+    call.error(kUnblockedByStop);
+  } else {
+    call.reply().null_array();
+  }
+}
+
+std::string too_many_awaited_keys_error() {
+  return "ERR a command can wait for at most " + std::to_string(session::kPartsMax) +
+         " keys; divide them among several connections";
+}
+
+bool is_passing_failure(OutcomeCode code) {
+  switch (code) {
+    case OutcomeCode::kNoReplicas:
+    case OutcomeCode::kNoQuorumRead:
+    case OutcomeCode::kKeyMigrating:
+    case OutcomeCode::kKeyInDoubt:
+    case OutcomeCode::kLocksLost:
+    case OutcomeCode::kOverloaded:
+    case OutcomeCode::kInterrupted:
+    case OutcomeCode::kBusyScript:
+    case OutcomeCode::kBusyFunction:
+      return true;
+    default:
+      return false;
+  }
+}
+
 void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
   args_ = args;
   seen_.resize(options_.keys);
@@ -31,9 +72,7 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     hub_ = &call.hub();
     database_ = call.session().database();
     token_ = call.token(0);
-    // Round up, so that the wait never ends early.
-    const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;
-    deadline_ms_ = options_.timeout_ms == 0 ? 0 : begins_ms + options_.timeout_ms;
+    deadline_ms_ = wait_deadline_ms(call, options_.timeout_ms);
     call.session().set_waiter(this);
     // Check now whether the client has already closed its sending side, because end_wait() will not
     // be called for a close that happened earlier.
@@ -44,22 +83,20 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
 
 void KeyWait::found_nothing(Call& call) {
   if (hub_ == nullptr) {
-    return render_timeout_(call);
+    return call.reply().null_array();
   }
   if (end_ != session::WaitEnd::kNone || has_timed_out(call)) {
-    return render_end(call);
+    return reply_wait_end(call, end_);
   }
   // A client renews its wait for each key every second, which must not keep the node busy.
   if (options_.keys > session::kPartsMax) {
-    return call.error("ERR a command can wait for at most " + std::to_string(session::kPartsMax) +
-                      " keys; divide them among several connections");
+    return call.error(too_many_awaited_keys_error());
   }
   if (!woken_.empty()) {
     return try_again(call, std::exchange(woken_, {}));
   }
   is_trying_ = false;
-  if (!has_waited()) {
-    ticket_ = call.hub().counters().next_wait_ticket(call.service().cluster_now_ms());
+  if (!std::exchange(has_waited_, true)) {
     send_wait_for_all_keys(AwaitStatus::kBegin);
   } else {
     for (const uint32_t key : tried_) {
@@ -70,35 +107,10 @@ void KeyWait::found_nothing(Call& call) {
   schedule_timer(call);
 }
 
-bool KeyWait::is_client_gone(Call& call) const {
-  return hub_ != nullptr &&
-         (call.session().lifecycle().is_closed() || call.session().has_abandoned_wait());
-}
-
-void KeyWait::set_wait_position(Operation* operation) const {
-  if (has_waited()) {
-    operation->blocked_since = ticket_;
-  } else if (is_behind_others()) {
-    operation->flags |= op_flag::kBehindOthers;
-  }
-}
-
 bool KeyWait::should_keep_waiting(const Outcome& outcome) {
-  switch (outcome.code) {
-    // A client that is already blocked keeps waiting if the key is replaced by another type.
-    case OutcomeCode::kWrongType:
-      return has_waited();
-    case OutcomeCode::kNoReplicas:
-    case OutcomeCode::kNoQuorumRead:
-    case OutcomeCode::kKeyMigrating:
-    case OutcomeCode::kKeyInDoubt:
-    case OutcomeCode::kLocksLost:
-    case OutcomeCode::kOverloaded:
-      retries_ = has_waited();
-      return has_waited();
-    default:
-      return false;
-  }
+  retries_ = has_waited_ && is_passing_failure(outcome.code);
+  // A client that is already blocked keeps waiting if the key is replaced by another type.
+  return retries_ || (has_waited_ && outcome.code == OutcomeCode::kWrongType);
 }
 
 void KeyWait::woken(Call& call, uint32_t part) {
@@ -133,7 +145,7 @@ void KeyWait::on_timer(Call& call) {
     return schedule_timer(call);  // Let the attempt in flight finish first.
   }
   if (has_timed_out(call)) {
-    return render_end(call);
+    return reply_wait_end(call, end_);
   }
   if (std::exchange(retries_, false) && !call.hub().gate().is_paused()) {
     std::vector<uint32_t> all(options_.keys);
@@ -142,9 +154,6 @@ void KeyWait::on_timer(Call& call) {
   }
   send_wait_for_all_keys(AwaitStatus::kRenew);
   schedule_timer(call);
-  if (options_.checks && !call.hub().gate().is_paused()) {
-    try_again(call, {});
-  }
 }
 
 void KeyWait::owners_changed(Call&) {
@@ -158,20 +167,17 @@ void KeyWait::owners_changed(Call&) {
 
 void KeyWait::end_wait(Call& call, session::WaitEnd why) {
   end_ = why;
-  if (why == session::WaitEnd::kGone && has_waited()) {
+  if (why == session::WaitEnd::kGone && has_waited_) {
     call.session().mark_wait_abandoned();
   }
   if (!is_trying_) {
-    render_end(call);
+    reply_wait_end(call, end_);
   }
 }
 
 void KeyWait::send_wait(AwaitStatus part, uint32_t key) {
   Await wait;
   wait.part = part;
-  wait.type = options_.type;
-  wait.takes = options_.takes;
-  wait.since = ticket_;
   wait.seen = seen_[key];
   const colocation::KeyLayout& layout = hub_->gateway().layout();
   const std::string full =
@@ -199,22 +205,8 @@ bool KeyWait::has_timed_out(Call& call) const {
 }
 
 void KeyWait::replied() {
-  if (has_waited()) {
+  if (has_waited_) {
     send_wait_for_all_keys(AwaitStatus::kEnd);
-  }
-}
-
-void KeyWait::render_end(Call& call) {
-  call.slot().started_us = call.service().mono_us();
-  if (end_ == session::WaitEnd::kGone) {
-    call.session().mark_wait_abandoned();
-  }
-  if (end_ == session::WaitEnd::kUnblocked) {
-    call.error(kUnblockedByClient);
-  } else if (end_ == session::WaitEnd::kStopping) {
-    call.error(kUnblockedByStop);
-  } else {
-    render_timeout_(call);
   }
 }
 

@@ -18,6 +18,7 @@
 #include "replication/types/stream/stream.h"
 #include "replication/types/stream/stream_access.h"
 #include "server/commands/common/async.h"
+#include "server/commands/common/blocking_call.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/key_call.h"
 #include "server/commands/common/key_wait.h"
@@ -25,6 +26,7 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
+#include "server/session/procedures/procedure_call.h"
 
 namespace kindred::commands {
 namespace {
@@ -732,27 +734,15 @@ class ReadStreams {
   }
 
   Async<> run() {
-    if (options_.timeout_ms) {
-      wait_ = &AsyncTask::of(call_).begin_wait({.type = kTypeStream,
-                                                .takes = false,
-                                                .first_key = options_.first_key,
+    if (options_.timeout_ms && !is_group_read()) {
+      wait_ = &AsyncTask::of(call_).begin_wait({.first_key = options_.first_key,
                                                 .keys = options_.keys,
-                                                .timeout_ms = *options_.timeout_ms,
-                                                .checks = is_group_read()});
-      if (is_group_read() && wait_->is_client_gone(call_)) {
-        co_return call_.reply().null_array();
-      }
+                                                .timeout_ms = *options_.timeout_ms});
     }
-    std::vector<uint32_t> all(options_.keys);
-    std::iota(all.begin(), all.end(), 0);
-    for (keys_ = all;;) {
-      // A blocked XREADGROUP is woken without keys to check that its streams and groups still
-      // exist, because deleting them does not wake it.
-      const bool only_checks = keys_.empty();
-      if (only_checks) {
-        keys_ = all;
-      }
-      const Progress progress = co_await try_keys(only_checks);
+    keys_.resize(options_.keys);
+    std::iota(keys_.begin(), keys_.end(), 0);
+    for (;;) {
+      const Progress progress = co_await try_keys();
       if (progress == Progress::kReplied) {
         co_return;
       }
@@ -777,13 +767,12 @@ class ReadStreams {
   /// XREADGROUP must check that all groups exist before it delivers any entry. A blocking read must
   /// replace "$" with the stream's last id, and note the latest write so that only newer ones wake
   /// it.
-  Async<Progress> try_keys(bool only_checks) {
+  Async<Progress> try_keys() {
     results_.assign(options_.keys, Value());
     has_delivered_ = false;
     memory_ = call_.memory();
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
-    bool checks =
-        is_group_read() ? wait_ != nullptr || options_.keys > 1 : wait_ != nullptr && has_open_id;
+    bool checks = is_group_read() ? options_.keys > 1 : wait_ != nullptr && has_open_id;
     for (size_t first = 0; first < keys_.size();) {
       const auto batch =
           std::span(keys_).subspan(first, std::min(batch_size(), keys_.size() - first));
@@ -798,20 +787,14 @@ class ReadStreams {
           progress != Progress::kGoesOn) {
         co_return progress;
       }
-      for (size_t i = 0; i < batch.size() && !only_checks; ++i) {
+      for (size_t i = 0; i < batch.size(); ++i) {
         checks ? take_metadata(batch[i], outcomes[i]) : take_entries(batch[i], outcomes[i]);
-      }
-      // A blocking XREADGROUP cannot be rolled back, so it returns what it has delivered and leaves
-      // the other streams for the next call.
-      if (is_group_read() && !call_.session().internal().is_in_procedure &&
-          memory_.exceeds(call_.memory_limit())) {
-        break;
       }
       if (call_.lacks_memory(memory_)) {
         co_return Progress::kReplied;
       }
       first += batch.size();
-      if (first == keys_.size() && !only_checks && std::exchange(checks, false)) {
+      if (first == keys_.size() && std::exchange(checks, false)) {
         first = 0;
       }
     }
@@ -837,19 +820,15 @@ class ReadStreams {
 
   Operation group_operation(uint32_t key) const {
     using Attempt = types::ConsumerGroup::Attempt;
-    const Attempt attempt = wait_ == nullptr      ? Attempt::kRecorded
-                            : wait_->has_waited() ? Attempt::kUnrecorded
-                                                  : Attempt::kBlocking;
+    const Attempt attempt = !options_.timeout_ms ? Attempt::kRecorded
+                            : has_waited(call_)  ? Attempt::kUnrecorded
+                                                 : Attempt::kBlocking;
     const std::string terms = types::pack_fields(options_.count, options_.no_ack, attempt);
     types::Command read = new_command(call_);
     read.name = name_of_step(read_group_step);
     read.args = {terms, call_.arg(options_.group), call_.arg(options_.group + 1), id_argument(key)};
     read.memory_bytes_max /= std::min(keys_.size(), batch_size());
-    Operation operation = operation_for(call_.key(options_.first_key + key), read);
-    if (wait_ != nullptr) {
-      wait_->set_wait_position(&operation);
-    }
-    return operation;
+    return operation_for(call_.key(options_.first_key + key), read);
   }
 
   /// Deals with the failures among a batch's outcomes.
@@ -868,9 +847,7 @@ class ReadStreams {
       if (has_delivered_ && (one.code != OutcomeCode::kOk || lacks_group(one))) {
         one = Outcome{};
       }
-      const bool has_lost_group = is_group_read() && one.code == OutcomeCode::kWrongType;
-      if (wait_ != nullptr && one.code != OutcomeCode::kOk && !has_lost_group &&
-          wait_->should_keep_waiting(one)) {
+      if (wait_ != nullptr && one.code != OutcomeCode::kOk && wait_->should_keep_waiting(one)) {
         return Progress::kFoundNothing;
       }
     }
@@ -899,7 +876,7 @@ class ReadStreams {
 
   /// A stream without entries is left out, except when XREADGROUP reads pending entries.
   void take_entries(uint32_t key, const Outcome& outcome) {
-    if (wait_ != nullptr && !is_group_read()) {
+    if (wait_ != nullptr) {
       wait_->saw(key, outcome.state.highest_stamp());
     }
     memory_.add_value(outcome.value.size());
@@ -1002,17 +979,31 @@ void check_start_id(ArgumentReader& args, bool is_group_read) {
   }
 }
 
+Async<> read_streams(Call& call, ReadOptions options) {
+  ReadStreams streams(call, options);
+  co_await streams.run();
+}
+
 /// Handles XREAD and XREADGROUP.
-Async<> xread(Call& call) {
+void run_xread(Call& call) {
   ArgumentReader args(call, 1);
   const ReadOptions options = read_stream_options(call, args);
   for (args.next(options.keys); args.has_more();) {
     check_start_id(args, options.group != 0);
   }
-  if (!args.failed()) {
-    ReadStreams streams(call, options);
-    co_await streams.run();
+  if (args.failed()) {
+    return;
   }
+  if (options.group != 0 && !call.session().internal().is_in_procedure) {
+    if (options.timeout_ms) {
+      const auto group = static_cast<uint32_t>(call.key(options.group).hash);
+      return run_blocking(call, {kTypeStream, group}, *options.timeout_ms);
+    }
+    if (options.keys > 1) {
+      return session::run_as_procedure(call);
+    }
+  }
+  start_async(call, [options](Call& lasting) { return read_streams(lasting, options); });
 }
 
 // --- XINFO ---
@@ -1377,7 +1368,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .syntax = "key group [[IDLE min-idle-time] start end count [consumer]]",
      .tips = "nondeterministic_output"},
     {.name = "xread",
-     .run = run_async<xread>,
+     .run = run_xread,
      .waits_for_all = true,
      .arity = -4,
      .flags = {CommandFlag::kReadonly, CommandFlag::kBlocking},
@@ -1392,7 +1383,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .syntax = "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]"},
     {.name = "xreadgroup",
      .id = CommandId::kXreadgroup,
-     .run = run_async<xread>,
+     .run = run_xread,
      .waits_for_all = true,
      .arity = -7,
      .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},

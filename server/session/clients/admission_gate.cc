@@ -354,8 +354,15 @@ void AdmissionGate::end_turn(Account& account) {
 void AdmissionGate::count_response(Account& account) {
   KINDRED_ASSERT(account.operations > 0, "The service must answer each request only once.");
   --account.operations;
-  --operations_[static_cast<size_t>(account.lane)];
+  operations_[static_cast<size_t>(account.lane)] -= account.is_blocked ? 0 : 1;
   ++responses_;
+}
+
+void AdmissionGate::set_blocked(Account& account, bool is_blocked) {
+  if (std::exchange(account.is_blocked, is_blocked) != is_blocked) {
+    auto& counted = operations_[static_cast<size_t>(account.lane)];
+    counted = is_blocked ? counted - account.operations : counted + account.operations;
+  }
 }
 
 // --- buffers ---

@@ -57,6 +57,7 @@ struct Account
 
   Need lane = Need::kOperations;
   uint32_t operations = 0;  // The operations in flight, which all count towards `lane`.
+  bool is_blocked = false;  // While it is set, they do not count, because they may wait forever.
   Credit next;              // The credit of the command that has not started yet.
   Credit running;           // The credit of the commands in flight.
   /// The session's part of the reserved memory, if `round` is the gate's round. It also covers the
@@ -132,8 +133,9 @@ class AdmissionGate {
 
   void count_request(Account& account) {
     ++account.operations;
-    ++operations_[static_cast<size_t>(account.lane)];
+    operations_[static_cast<size_t>(account.lane)] += account.is_blocked ? 0 : 1;
   }
+  void set_blocked(Account& account, bool is_blocked);
   void count_response(Account& account);
   /// Returns the number of responses received from the service, so that callers can detect a lack
   /// of progress.

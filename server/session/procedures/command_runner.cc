@@ -216,8 +216,14 @@ class LeaderProcedure final : public Procedure {
                             result.commands.end() - (result.status == Ending::kAborted ? 1 : 0));
     }
     const bool is_final = result.status == Ending::kWatchFailed;
+    const ProcedureCommand* const lone = request_.lone_command();
+    outcome->is_waiting = commits && lone != nullptr && may_block(*lone->spec, lone->args) &&
+                          is_null(result.commands.front().reply.bytes());
     encode_procedure_result(result, outcome);
     runner_.reset();
+    if (outcome->is_waiting && !outcome->applied) {
+      return Status::kRollback;
+    }
     return commits ? Status::kCommit : is_final ? Status::kRollback : Status::kGiveBack;
   }
 

@@ -75,6 +75,7 @@ class KeyAccess {
   /// Returns true while run() waits for a computed key to be copied to its new location.
   bool awaits_migration() const { return awaited_ != nullptr && !awaited_->is_over; }
   uint64_t now_ms() const { return now_ms_; }
+  bool has_waited() const { return keys_ != nullptr && keys_->has_waited(); }
 
   /// Makes a key available to run(). Returns false if the key is still being locked or loaded, or
   /// if execution must stop, in which case the result's status gives the reason.

@@ -148,6 +148,10 @@ inline std::optional<std::string_view> error_of(std::string_view reply) {
   return reply.starts_with('-') ? std::optional(reply.substr(1, reply.size() - 3)) : std::nullopt;
 }
 
+inline bool is_null(std::string_view reply) {
+  return reply == "*-1\r\n" || reply == "$-1\r\n" || reply == "_\r\n";
+}
+
 /// How many times scripts called one command and either succeeded or got one kind of error, for
 /// INFO commandstats and errorstats.
 struct CallCount {

@@ -7,7 +7,24 @@ if ENV["SENTINEL_PORTS"]
   sentinels = ENV["SENTINEL_PORTS"].split(",").map { |port| { host: "127.0.0.1", port: port.to_i } }
   Sidekiq.redis = { url: "redis://jobs", sentinels: sentinels, role: :master }
 end
+
+# Reports each connection that breaks during a BRPOP, even if the client then repeats the command.
+module ReportsBrokenPops
+  def write(command)
+    @is_popping = command.first.to_s == "brpop"
+    super
+  end
+
+  def read
+    super
+  rescue Redis::BaseConnectionError
+    $stdout.write("broken 1\n") if @is_popping
+    raise
+  end
+end
+
 Sidekiq.configure_server do |config|
+  Redis::Client.prepend(ReportsBrokenPops)
   config.options[:poll_interval_average] = 0.5
   config.on(:startup) { puts "working" }
 end

@@ -64,8 +64,21 @@ void QueueChecker::found(std::vector<std::string> jobs) {
 }
 
 std::string QueueChecker::check_each_once() const {
-  const std::string defect = defect_.empty() ? check_left(jobs_) : defect_;
-  return defect.empty() ? check_lost(jobs_) : defect;
+  std::string defect = defect_.empty() ? check_left(jobs_) : defect_;
+  defect = defect.empty() ? check_lost(jobs_) : defect;
+  return defect.empty() ? check_overtaking() : defect;
+}
+
+std::string QueueChecker::check_overtaking() const {
+  for (const auto& [from_us, until_us] : waits_) {
+    for (const Call& pop : plain_pops_) {
+      if (pop.began_us > from_us && pop.ended_us < until_us) {
+        return "a pop overtook a client that was blocked from " + std::to_string(from_us) + " to " +
+               std::to_string(until_us) + " us:\n    " + describe(pop);
+      }
+    }
+  }
+  return {};
 }
 
 std::string QueueChecker::check_order(bool is_sure, uint64_t error_us) const {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "replication/causal/state.h"
@@ -25,6 +26,10 @@ class QueueChecker {
   /// Records a pop that returned `jobs`. If its outcome is unknown, it may have removed up to
   /// `most` jobs.
   void took(const Call& call, const std::vector<std::string>& jobs, size_t most);
+  /// These two record a blocked client that got no job, and a pop that got one without blocking.
+  /// No such pop may lie within such a wait.
+  void waited_in_vain(uint64_t from_us, uint64_t until_us) { waits_.emplace_back(from_us, until_us); }
+  void took_without_waiting(const Call& call) { plain_pops_.push_back(call); }
   /// Records the result of a read of the whole queue.
   void seen(std::vector<std::string> jobs) { views_.push_back(std::move(jobs)); }
   /// Records the final contents of one of the queue's keys.
@@ -35,7 +40,7 @@ class QueueChecker {
   /// Describes a violation of FIFO order, or returns an empty string. Clock error may reorder two
   /// pushes of one client that are less than `error_us` apart.
   [[nodiscard]] std::string check_order(bool is_sure, uint64_t error_us) const;
-  /// Describes a job that was lost, duplicated or never pushed, or returns an empty string.
+  /// Describes a job that was lost, duplicated, never pushed or withheld from a blocked client, or returns an empty string.
   [[nodiscard]] std::string check_each_once() const;
 
  private:
@@ -53,6 +58,7 @@ class QueueChecker {
   std::string check_pop_order(const Jobs& jobs, bool is_sure, uint64_t error_us) const;
   std::string check_views(const Jobs& jobs, uint64_t error_us) const;
   std::string check_one_order() const;
+  std::string check_overtaking() const;
 
   Jobs jobs_;
   std::map<uint32_t, size_t> jobs_of_client_;
@@ -61,6 +67,8 @@ class QueueChecker {
   size_t may_be_taken_ = 0;  // The number of jobs that pops of unknown outcome may have removed.
   std::vector<std::vector<std::string>> views_;
   std::vector<std::string> left_;
+  std::vector<std::pair<uint64_t, uint64_t>> waits_;
+  std::vector<Call> plain_pops_;
   std::string defect_;
 };
 

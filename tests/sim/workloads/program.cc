@@ -1,5 +1,6 @@
 #include "tests/sim/workloads/program.h"
 
+#include <algorithm>
 #include <string>
 
 #include "protocol/record/key_codec.h"
@@ -72,7 +73,8 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
   while (outcomes_.size() < program_.steps.size()) {
     const Program::Step& step = program_.steps[outcomes_.size()];
     Operation operation = step.operation;
-    if (step.compute && !step.compute(outcomes_, &operation)) {
+    if ((step.compute && !step.compute(outcomes_, &operation)) ||
+        (step.is_fallback && outcomes_.back().value.size() != 0)) {
       break;
     }
     if (declares_migrating_key_ || is_migrating(operation.key)) {
@@ -114,6 +116,12 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
       });
       return Status::kSuspended;
     }
+  }
+  if (program_.blocks &&
+      std::ranges::all_of(outcomes_, [](const Outcome& one) { return one.value.size() == 0; })) {
+    outcome->is_waiting = true;
+    outcome->integer = 1;
+    return finish(Status::kRollback, outcome);
   }
   return finish(program_.rolls_back ? Status::kRollback : Status::kCommit, outcome);
 }

@@ -24,10 +24,13 @@ struct Program {
     std::optional<uint64_t> fingerprint = {};
     uint64_t suspend_us = 0;  // How long the program is suspended after the operation.
     bool may_retry = false;   // If true, every second attempt returns kRetry after the operation.
+    bool is_fallback = false;  // If true, the program ends here if the last step has popped.
   };
   std::vector<Step> steps;
   bool rolls_back = false;
   ProcedurePosition position = {};
+  /// If true, the program is a blocking pop, which waits if none of its steps returns an element.
+  bool blocks = false;
   bool is_given_back = false;  // As a script is whose text the leader lacks.
 };
 
@@ -36,6 +39,10 @@ struct Program {
 /// Returns true if the program must be sent again.
 [[nodiscard]] inline bool was_given_back(const Outcome& outcome) {
   return outcome.code == OutcomeCode::kOk && !outcome.has_value;
+}
+/// Returns true if a blocking program has run and found all its keys empty.
+[[nodiscard]] inline bool has_found_nothing(const Outcome& outcome) {
+  return outcome.integer == 1;
 }
 /// The number that a read returned.
 [[nodiscard]] std::optional<int64_t> number_read(const Outcome& read);

@@ -7,6 +7,7 @@
 #include "replication/types/data_type.h"
 #include "replication/types/stream/stream.h"
 #include "replication/types/zset/sorted_set.h"
+#include "tests/sim/workloads/blocking_command.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -27,7 +28,9 @@ class QueueClient final : public WorkloadClient {
     const uint32_t keys = cluster_.plan().workloads[workload].keys;
     const auto last = static_cast<uint32_t>(keys == 1 ? 0 : prng_.between(1, keys - 1));
     const uint64_t choice = prng_.below(8);
-    if (keys > 1 && prng_.one_in(2)) {
+    if (type_of(workload) == kTypeList && prng_.one_in(8)) {
+      take_blocking(workload, keys);
+    } else if (keys > 1 && prng_.one_in(2)) {
       move(workload, last);
     } else if (choice == 0) {
       look(workload);
@@ -102,7 +105,34 @@ class QueueClient final : public WorkloadClient {
           const Jobs jobs = call.is_known() ? jobs_returned(workload, reply.outcome) : Jobs();
           cluster_.probes().add("taken_of_type_" + std::to_string(type_of(workload)), jobs.size());
           checker_.queue(workload).took(call, jobs, most);
+          if (!jobs.empty()) {
+            checker_.queue(workload).took_without_waiting(call);
+          }
         });
+  }
+
+  /// Runs BLPOP on all the lists from which take() pops, in a random rotation.
+  void take_blocking(size_t workload, uint32_t keys) {
+    const uint32_t first = keys == 1 ? 0 : 1;
+    const auto rotation = static_cast<uint32_t>(prng_.below(keys));
+    Program program{.steps = {}, .blocks = true};
+    for (uint32_t i = 0; i < keys - first; ++i) {
+      const uint32_t key = first + (i + rotation) % (keys - first);
+      program.steps.push_back({.operation = taking(workload, key, 1).operation, .is_fallback = i > 0});
+    }
+    const auto then = [this, workload](const BlockingResult& result) {
+      QueueChecker& queue = checker_.queue(workload);
+      if (result.has_run) {
+        queue.took(result.call, result.items, 1);
+      }
+      if (cluster_.plan().is_fault_free && result.items.empty() &&
+          cluster_.paused_since(result.blocked_from_us) == 0) {
+        queue.waited_in_vain(result.blocked_from_us, result.blocked_until_us);
+      }
+      think();
+    };
+    run_blocking(cluster_, prng_, number_, choose_node(), procedure(std::move(program)), kTypeList,
+                 then);
   }
 
   /// Sends XGROUP CREATE until this client has read an entry. After that, trims the entries that

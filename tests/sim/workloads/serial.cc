@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "replication/types/execution/fingerprint.h"
+#include "tests/sim/workloads/blocking_command.h"
 #include "tests/sim/workloads/workload_client.h"
 
 namespace kindred::sim {
@@ -19,7 +20,6 @@ class SerialClient final : public WorkloadClient {
   using enum Command::Kind;
   /// Receives the request as it was recorded. It has no commands if it had no effect and no result.
   using OnReply = std::function<void(const Transaction&, const Reply&)>;
-  static constexpr uint64_t kBlockUs = 600'000;
 
   SerialChecker& checker() { return checker_.serial(workload_); }
   uint64_t now_us() { return cluster_.queue().now_us(); }
@@ -31,7 +31,7 @@ class SerialClient final : public WorkloadClient {
     pipeline_ = 0;
     const uint64_t choice = prng_.below(20);
     if (choice == 0) {
-      blocking_pop(0);
+      blocking_pop();
     } else if (choice == 1) {
       watch();
     } else if (choice < 4) {
@@ -214,56 +214,23 @@ class SerialClient final : public WorkloadClient {
            });
   }
 
-  /// BLPOP as a session runs it (docs/design/types.md). `turn` is 0 for the first attempt.
-  void blocking_pop(uint64_t turn) {
+  /// BLPOP must be an ordinary pop during its last request, also if it finds nothing.
+  void blocking_pop() {
     const Command pop = make_command(kPop, kListKey);
-    Request request = request_for(pop);
-    request.operation.blocked_since = turn;
-    if (turn == 0) {
-      request.operation.flags |= op_flag::kBehindOthers;
-      blocks_until_us_ = now_us() + kBlockUs + 4 * cluster_.plan().sites.round_trip_us_max();
-      wait_ = {.id = uint64_t{number_} << 32 | ++waits_,
-               .type = kTypeList,
-               .since = now_us(),
-               .key = request.operation.key};
-    }
-    submit(std::move(request), {pop}, [this, turn](const Transaction& attempt, const Reply&) {
-      const int64_t element = attempt.commands.empty() ? 0 : attempt.commands.front().seen;
-      if (attempt.is_known() && element == 0 && now_us() < blocks_until_us_) {
-        return block();
-      }
-      if (turn != 0) {
-        check_woken(element);
-        wait_.part = AwaitStatus::kEnd;
-        cluster_.node(node_).await(wait_, nullptr);
+    Program program{.steps = {{request_for(pop).operation}}, .blocks = true};
+    const auto then = [this, pop, id = checker().next_id()](const BlockingResult& result) {
+      Transaction ended{.began_us = result.call.began_us,
+                        .ended_us = result.call.ended_us,
+                        .commands = {pop},
+                        .id = id,
+                        .node = result.call.node};
+      ended.commands.front().seen = result.items.empty() ? 0 : std::stoll(result.items.front());
+      if (result.has_run) {
+        checker().record(ended);
       }
       think();
-    });
-  }
-
-  void block() {
-    blocked_us_ = now_us();
-    const auto resume = [this, number = ++waits_](bool is_woken) {
-      if (number == waits_) {
-        ++waits_;
-        is_woken_ = is_woken;
-        blocking_pop(wait_.since);
-      }
     };
-    cluster_.node(node_).await(wait_, [resume] { resume(true); });
-    cluster_.queue().at(blocks_until_us_, [resume] { resume(false); });
-  }
-
-  /// Checks for a missed wake-up. Without faults, a BLPOP must not time out while an element has
-  /// long been in the list.
-  void check_woken(int64_t element) {
-    cluster_.probes().add("serial_woken_pops", is_woken_ && element != 0 ? 1 : 0);
-    if (cluster_.plan().is_fault_free && !is_woken_ && element != 0 &&
-        cluster_.paused_since(blocked_us_) == 0 &&
-        std::max(blocked_us_, checker().acknowledged_us(element)) <
-            blocks_until_us_ - kBlockUs / 2 - 2 * cluster_.plan().sites.round_trip_us_max()) {
-      cluster_.oracle().fail("a blocked client was not woken for " + std::to_string(element));
-    }
+    run_blocking(cluster_, prng_, number_, node_, procedure(std::move(program)), kTypeList, then);
   }
 
   void submit(Request request, std::vector<Command> commands, const OnReply& then) {
@@ -309,10 +276,8 @@ class SerialClient final : public WorkloadClient {
       leave_node();
     }
     check_reply(ended, reply);
-    const bool has_yielded = operation.has_flag(op_flag::kBehindOthers) && ended.is_known() &&
-                             ended.commands.front().seen == 0;
-    if (write_result == WriteResult::kRefused || has_yielded) {
-      cluster_.probes().add("serial_refused", has_yielded ? 0 : 1);
+    if (write_result == WriteResult::kRefused) {
+      cluster_.probes().add("serial_refused");
       ended.commands.clear();
     }
     if (!ended.commands.empty()) {
@@ -363,12 +328,6 @@ class SerialClient final : public WorkloadClient {
   uint64_t unanswered_ = 0;
   uint64_t answered_us_ = 0;
   bool shares_iteration_ = false;  // The value of `Request::shares_iteration` for the next request.
-
-  Await wait_;
-  uint32_t waits_ = 0;  // Numbers the waits, so that late wake-ups and timeouts are ignored.
-  uint64_t blocked_us_ = 0;
-  uint64_t blocks_until_us_ = 0;
-  bool is_woken_ = false;
 };
 
 }  // namespace

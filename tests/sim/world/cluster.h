@@ -72,6 +72,8 @@ class SimCluster {
 
   /// Keeps the program for the rest of the run, and returns the operation that executes it.
   Operation add_program(Program program);
+  /// Numbers the blocking commands.
+  uint64_t next_wait() { return ++waits_; }
   const Program& program_of(const Operation& operation) const;
 
   /// Sends a client's request to a node. `done` is called once.
@@ -157,6 +159,7 @@ class SimCluster {
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // The start time and length of each pause.
   uint64_t lost_us_ = 0;                               // When a replica last lost data.
   uint64_t farthest_us_ = 0;
+  uint64_t waits_ = 0;
   std::map<uint16_t, uint64_t> log_progress_us_;
   ClientToken last_token_ = 0;
 };

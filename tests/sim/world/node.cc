@@ -1060,6 +1060,9 @@ void SimNode::ask(ClientToken token, Request request, std::function<void(Reply&&
   has_seen_all_up_ = has_seen_all_up_ || sees_all_up();
   waiting.is_early = !has_seen_all_up_;
   waiting_.emplace(token, std::move(waiting));
+  if (request.on_parked) {
+    blocked_[token] = std::move(request.on_parked);
+  }
   // The requests of a connection arrive in order.
   const uint64_t delay_us = request.connection == coordinator::kNoConnection
                                 ? cluster_.prng(RandomPurpose::kThreads).below(200)

@@ -35,6 +35,7 @@ struct Request {
   bool shares_iteration = false;
   /// True if the request must not wait for the WAN, provided that its key has local quorums.
   bool is_mergeable = false;
+  std::function<void()> on_parked = {};  // Called when a leader first parks a blocking request.
 };
 
 /// The reply that a client receives.

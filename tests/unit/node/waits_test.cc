@@ -4,10 +4,9 @@
 #include <vector>
 
 #include "replication/types/collections/elements.h"
-#include "replication/types/zset/sorted_set.h"
 #include "tests/unit/node/node.h"
 
-// Tests how a shard handles local and remote clients that block on keys.
+// Tests how a shard handles local and remote clients that block in XREAD.
 
 namespace kindred {
 namespace {
@@ -21,20 +20,18 @@ Await wait(MessageId client, AwaitStatus part = AwaitStatus::kBegin) {
   Await said;
   said.id = client;
   said.part = part;
-  said.type = kTypeSortedSet;
-  said.since = client;
   said.key = Node::key("k");
   return said;
 }
 
 class WaitsTest : public ::testing::Test {
  protected:
-  /// Returns a sorted set of `count` members, written by another node.
+  /// Returns a stream of `count` elements, written by another node.
   State members(int count) const {
     State state;
     for (int i = 0; i < count; ++i) {
       const std::string name = std::to_string(i);
-      Sibling member = types::new_element(kTypeSortedSet, {name, types::score_bytes(1)});
+      Sibling member = types::new_element(kTypeStream, {name, "value"});
       member.dot = {stamp_ms_from(node_.now, i - 10), 77};
       member.value.own();
       state.context.raise(77, member.dot.stamp);
@@ -73,9 +70,7 @@ TEST_F(WaitsTest, WriteWakesLocalAndRemoteClients) {
   node_.shard().receive(2, wait(kOthersClient), node_.now);
   EXPECT_EQ(woken(), Clients{});
   replicate(members(1));
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-  replicate(members(2));
-  EXPECT_EQ(woken(), Clients{kOthersClient});
+  EXPECT_EQ(woken(), (Clients{kOwnClient, kOthersClient}));
 }
 
 TEST_F(WaitsTest, ExistingDataWakesAClientImmediately) {
@@ -107,96 +102,6 @@ TEST_F(WaitsTest, ClientsWaitAtTheFirstLiveReplica) {
   third.shard().set_alive(2, false, third.now);
   third.shard().await(wait(kOwnClient), third.now);
   EXPECT_TRUE(third.ports.take<Await>().empty()) << "this node is the next";
-}
-
-TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
-  node_.shard().receive(2, wait(kOwnClient), node_.now);
-  node_.shard().receive(3, wait(kOthersClient), node_.now);
-  replicate(members(1));
-  EXPECT_EQ(woken(), Clients{kOwnClient});
-  EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += core::WaitQueue::kTimeoutUs;
-  node_.shard().tick(node_.now);
-  EXPECT_EQ(woken(), Clients{kOthersClient});
-}
-
-TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
-  node_.set_owners({1}, kEpoch + 1);
-  node_.ports.hold("k", members(1));
-  Operation pop =
-      Node::typed({.what = calls::What::kRemove, .type = kTypeSortedSet, .arguments = {"0"}});
-  pop.flags |= op_flag::kBehindOthers;
-  node_.shard().receive(2, wait(kOthersClient), node_.now);
-  const ClientToken late = node_.submit(pop);
-  ASSERT_TRUE(node_.ports.replied(late));
-  EXPECT_EQ(node_.ports.outcome(late).code, OutcomeCode::kOk);
-  EXPECT_FALSE(node_.ports.outcome(late).applied);
-
-  node_.shard().receive(2, wait(kOthersClient, AwaitStatus::kEnd), node_.now);
-  EXPECT_TRUE(node_.outcome(node_.submit(pop)).applied);
-}
-
-/// Two clients were woken, and the second client's request arrives first.
-class SimultaneousWakeupTest : public WaitsTest {
- protected:
-  void SetUp() override {
-    node_.set_owners({1}, kEpoch + 1);
-    node_.ports.hold("k", members(2));
-    node_.shard().receive(2, wait(kFirst), node_.now);
-    node_.shard().await(wait(kSecond), node_.now);
-    ASSERT_EQ(woken().size(), 2U);
-    second_ = pop(kSecond);
-    ASSERT_FALSE(has_begun());
-  }
-
-  ClientToken pop(uint64_t turn) {
-    Operation operation = Node::operation(OpKind::kModify, "");
-    operation.modification = Modification::kCommand;
-    operation.blocked_since = turn;
-    return node_.submit(operation);
-  }
-  bool has_begun() {
-    node_.shard().wake_clients(node_.now);
-    node_.run_leaders();
-    return node_.replied(second_);
-  }
-
-  static constexpr MessageId kFirst = 1;
-  static constexpr MessageId kSecond = 2;
-  ClientToken second_ = 0;
-};
-
-TEST_F(SimultaneousWakeupTest, TheLaterOneWaitsForTheRequestOfTheFirst) {
-  pop(kFirst);
-  EXPECT_TRUE(has_begun());
-}
-
-TEST_F(SimultaneousWakeupTest, LaterClientProceedsIfTheFirstCancels) {
-  node_.shard().receive(2, wait(kFirst, AwaitStatus::kEnd), node_.now);
-  EXPECT_TRUE(has_begun());
-}
-
-TEST_F(SimultaneousWakeupTest, LaterClientProceedsAfterATimeout) {
-  EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += core::WokenRetries::kTimeoutUs;
-  EXPECT_TRUE(has_begun());
-}
-
-TEST(WokenRetries, RunInOrderPerKey) {
-  using Requests = std::vector<uint64_t>;
-  core::WokenRetries tries;
-  for (const uint64_t turn : {1, 2, 2, 3}) {
-    tries.expect(7, turn, 0);
-  }
-  tries.hold(7, 3, 30);
-  tries.hold(7, 2, 20);
-  tries.hold(8, 5, 50);
-  EXPECT_EQ(tries.take_due(0), Requests{50});
-  tries.hold(7, 1, 10);
-  EXPECT_EQ(tries.take_due(0), Requests{10});
-  tries.hold(7, 2, 21);
-  EXPECT_EQ(tries.take_due(0), (Requests{20, 21, 30}));
-  EXPECT_TRUE(tries.empty());
 }
 
 }  // namespace

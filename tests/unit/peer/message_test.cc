@@ -122,7 +122,7 @@ class MessageTest : public ::testing::Test {
                                        .route = &route});
     }
     messages_.emplace_back(RelayReceipt{24, 25});
-    messages_.emplace_back(Await{26, AwaitStatus::kRenew, 2, true, 3, 4, key_});
+    messages_.emplace_back(Await{26, AwaitStatus::kRenew, 4, key_});
     messages_.emplace_back(Wake{27});
     messages_.emplace_back(
         DifferenceFetch{28, 1, key_, DifferenceStep::kInvite, 2, 3, "known", "query"});

@@ -137,6 +137,7 @@ void InMemoryService::run_queue() {
       const bool may_start = completed_.may_start(next.procedure->position());
       if (may_start) {
         status = next.procedure->resume(*next.keys, &outcome);
+        outcome.is_waiting = false;  // This leader keeps no places for blocked clients.
       }
       if (!may_start || next.keys->has_refused()) {
         status = Procedure::Status::kGiveBack;

@@ -81,21 +81,18 @@ TEST_F(MultiKeyCommandsTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
 }
 
 TEST_F(MultiKeyCommandsTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
-  const auto wake = [this] {
-    session_.notify_waiter(
-        [](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
+  const auto pause = [this] {
+    session_.notify_waiter([](session::Waiter& waiter, session::Call& call) { waiter.on_timer(call); });
   };
   ask("BRPOPLPUSH a b 0");
   answer_procedure("$-1\r\n");
-  wake();
+  pause();
   ASSERT_EQ(asked().size(), 2U);
   EXPECT_EQ(asked()[1].key, "a");
+  EXPECT_TRUE(asked()[1].operation.blocking.has_waited);
   answer_failed(1, OutcomeCode::kKeyInDoubt);
-  wake();
-  answer_procedure("-WRONGTYPE\r\n");
-  ASSERT_EQ(asked().size(), 4U);
-  answer_failed(3, OutcomeCode::kWrongType);  // the source, not the destination, has the wrong type
-  wake();
+  pause();
+  ASSERT_EQ(asked().size(), 3U);
   answer_procedure("$1\r\nx\r\n");
   EXPECT_EQ(sent(session_), "$1\r\nx\r\n");
 }

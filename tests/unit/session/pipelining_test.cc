@@ -203,12 +203,16 @@ TEST_F(PipeliningTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
   Session& later = worker_.connect();
   receive(later, line("BLPOP a 0.5"));
   receive(session_, line("BLPOP b 0.1"));
-  service().serve(0);
-  service().serve(1);
+  for (Session* parked : {&later, &session_}) {
+    EXPECT_FALSE(parked->is_waiting());
+    parked->notify_waiter([](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
+  }
   ASSERT_TRUE(later.is_waiting() && session_.is_waiting());
   EXPECT_EQ(worker_.hub().next_timer_ms(), service().mono_ms() + 100);
   service().pass_ms(100);
   worker_.hub().fire_timers();
+  EXPECT_EQ(sent(session_), "") << "the leader has not confirmed that nothing was popped";
+  service().serve(1);
   EXPECT_EQ(sent(session_), "*-1\r\n");
   EXPECT_FALSE(session_.is_waiting());
   EXPECT_TRUE(later.is_waiting());

@@ -59,10 +59,8 @@ TEST(CommandBytes, EveryFieldSurvives) {
                                      .args = {"LPOP", "", std::string_view("\0\xff", 2)},
                                      .resp_version = 3,
                                      .seed = 77,
-                                     .memory_bytes_max = 1234,
-                                     .priority_keys = {{.key = "first", .hash = 5, .slot = 6}},
-                                     .popped_type = kTypeList});
-  Command command{.name = "old", .args = {"old"}, .priority_keys = {{.key = "old"}}};
+                                     .memory_bytes_max = 1234});
+  Command command{.name = "old", .args = {"old"}};
   ASSERT_TRUE(decode_command(bytes, &command));
   EXPECT_EQ(command.name, "lpop");
   EXPECT_EQ(Words(command.args.begin(), command.args.end()),
@@ -70,29 +68,19 @@ TEST(CommandBytes, EveryFieldSurvives) {
   EXPECT_EQ(command.resp_version, 3);
   EXPECT_EQ(command.seed, 77U);
   EXPECT_EQ(command.memory_bytes_max, 1234U);
-  EXPECT_EQ(command.popped_type, kTypeList);
-  ASSERT_EQ(command.priority_keys.size(), 1U);
-  EXPECT_EQ(command.priority_keys[0].key, "first");
-  EXPECT_EQ(command.priority_keys[0].hash, 5U);
-  EXPECT_EQ(command.priority_keys[0].slot, 6);
   EXPECT_EQ(argument_count(unchecked_write(bytes)), 3U);
   EXPECT_EQ(argument_count(as_read(unchecked_write(bytes))), 0U);
 }
 
 TEST(CommandBytes, MalformedInputIsRejected) {
-  Command command{.name = "hset", .args = {"HSET", "k", "field", "value"}};
-  const std::string plain = encoded(command);
-  command.priority_keys = {{.key = "first"}};
-  const std::string whole = encoded(command);
+  const std::string whole = encoded({.name = "hset", .args = {"HSET", "k", "field", "value"}});
   Command decoded;
   for (size_t size = 0; size < whole.size(); ++size) {
     EXPECT_FALSE(decode_command(std::string_view(whole).substr(0, size), &decoded)) << size;
   }
   EXPECT_FALSE(decode_command(whole + "x", &decoded));
-  EXPECT_FALSE(decode_command("\xff\xff\xff\x7f" + plain.substr(1), &decoded));
-  command.priority_keys[0].slot = kSlotCount;
-  EXPECT_FALSE(decode_command(encoded(command), &decoded));
-  expect_fails({}, unchecked_write(plain.substr(0, plain.size() - 1)), OutcomeCode::kStorageFailed);
+  EXPECT_FALSE(decode_command("\xff\xff\xff\x7f" + whole.substr(1), &decoded));
+  expect_fails({}, unchecked_write(whole.substr(0, whole.size() - 1)), OutcomeCode::kStorageFailed);
 }
 
 TEST(Interpreter, RefusesCommandsThatItCannotRun) {

@@ -10,7 +10,7 @@ namespace {
 
 auto fields(const Outcome& of) {
   return std::tie(of.code, of.needed, of.seen, of.unmet, of.strict, of.has_value, of.applied,
-                  of.is_answered, of.is_abridged, of.is_skipped, of.memory_bytes, of.effects,
+                  of.is_answered, of.is_abridged, of.is_waiting, of.memory_bytes, of.effects,
                   of.integer, of.dot, of.value, of.state, of.context);
 }
 
@@ -31,7 +31,7 @@ Outcome with_every_field() {
   outcome.strict = false;
   outcome.has_value = outcome.applied = outcome.is_answered = true;
   outcome.effects = effect::kCreated | effect::kUnchanged;
-  outcome.is_abridged = outcome.is_skipped = true;
+  outcome.is_abridged = outcome.is_waiting = true;
   outcome.memory_bytes = 300;
   outcome.integer = INT64_MIN;
   outcome.dot = {40, 4};
