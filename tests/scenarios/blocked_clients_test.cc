@@ -45,7 +45,8 @@ class BlockedClients : public TransactionCluster {
   };
 
   Operation push(std::vector<std::string_view> jobs, size_t key = 0) const {
-    return typed({.what = calls::What::kPush, .type = kTypeList, .arguments = std::move(jobs)}, key);
+    return typed({.what = calls::What::kPush, .type = kTypeList, .arguments = std::move(jobs)},
+                 key);
   }
   Operation pop(size_t key = 0) const {
     return typed({.what = calls::What::kPop, .type = kTypeList, .integer = 1}, key);
@@ -65,7 +66,8 @@ class BlockedClients : public TransactionCluster {
     for (const size_t key : keys) {
       pops.push_back(pop(key));
     }
-    Client client{node, modify(Modification::kProcedure, "-" + std::to_string(pops_.size()), keys[0])};
+    Client client{node,
+                  modify(Modification::kProcedure, "-" + std::to_string(pops_.size()), keys[0])};
     client.request.blocking = {.ticket = world_.now.cluster_ms * 1024 + pops_.size(),
                                .demand = {kTypeList}};
     add_blocking_procedures();
@@ -89,7 +91,8 @@ class BlockedClients : public TransactionCluster {
     return outcome.is_waiting ? "still blocked" : job_in(outcome);
   }
   void stop(const Client& client, WaitStop how) {
-    shard(client.node).await({.stop = how, .ticket = client.request.blocking.ticket}, world_.now);
+    shard(client.node)
+        .await({.key = {}, .stop = how, .ticket = client.request.blocking.ticket}, world_.now);
   }
 
  private:

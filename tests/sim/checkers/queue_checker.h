@@ -28,7 +28,9 @@ class QueueChecker {
   void took(const Call& call, const std::vector<std::string>& jobs, size_t most);
   /// These two record a blocked client that got no job, and a pop that got one without blocking.
   /// No such pop may lie within such a wait.
-  void waited_in_vain(uint64_t from_us, uint64_t until_us) { waits_.emplace_back(from_us, until_us); }
+  void waited_in_vain(uint64_t from_us, uint64_t until_us) {
+    waits_.emplace_back(from_us, until_us);
+  }
   void took_without_waiting(const Call& call) { plain_pops_.push_back(call); }
   /// Records the result of a read of the whole queue.
   void seen(std::vector<std::string> jobs) { views_.push_back(std::move(jobs)); }
@@ -40,7 +42,8 @@ class QueueChecker {
   /// Describes a violation of FIFO order, or returns an empty string. Clock error may reorder two
   /// pushes of one client that are less than `error_us` apart.
   [[nodiscard]] std::string check_order(bool is_sure, uint64_t error_us) const;
-  /// Describes a job that was lost, duplicated, never pushed or withheld from a blocked client, or returns an empty string.
+  /// Describes a job that was lost, duplicated, never pushed or withheld from a blocked client, or
+  /// returns an empty string.
   [[nodiscard]] std::string check_each_once() const;
 
  private:

@@ -70,7 +70,8 @@ class BlockingCommand : public std::enable_shared_from_this<BlockingCommand> {
     if (write_result == WriteResult::kAcked) {
       result_.call.ended_us = now_us();
       result_.has_run = outcome.applied || has_found_nothing(outcome);
-      for (const Outcome& step : outcome.applied ? step_outcomes(outcome) : std::vector<Outcome>()) {
+      for (const Outcome& step :
+           outcome.applied ? step_outcomes(outcome) : std::vector<Outcome>()) {
         std::ranges::move(items_of(step), std::back_inserter(result_.items));
       }
     }

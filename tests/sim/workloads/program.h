@@ -22,8 +22,8 @@ struct Program {
     std::function<bool(const std::vector<Outcome>& earlier, Operation* operation)> compute = {};
     /// WATCH: the program is rolled back unless the key has this fingerprint.
     std::optional<uint64_t> fingerprint = {};
-    uint64_t suspend_us = 0;  // How long the program is suspended after the operation.
-    bool may_retry = false;   // If true, every second attempt returns kRetry after the operation.
+    uint64_t suspend_us = 0;   // How long the program is suspended after the operation.
+    bool may_retry = false;    // If true, every second attempt returns kRetry after the operation.
     bool is_fallback = false;  // If true, the program ends here if the last step has popped.
   };
   std::vector<Step> steps;

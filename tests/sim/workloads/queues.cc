@@ -118,7 +118,8 @@ class QueueClient final : public WorkloadClient {
     Program program{.steps = {}, .blocks = true};
     for (uint32_t i = 0; i < keys - first; ++i) {
       const uint32_t key = first + (i + rotation) % (keys - first);
-      program.steps.push_back({.operation = taking(workload, key, 1).operation, .is_fallback = i > 0});
+      program.steps.push_back(
+          {.operation = taking(workload, key, 1).operation, .is_fallback = i > 0});
     }
     const auto then = [this, workload](const BlockingResult& result) {
       QueueChecker& queue = checker_.queue(workload);

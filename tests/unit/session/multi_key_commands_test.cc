@@ -82,7 +82,8 @@ TEST_F(MultiKeyCommandsTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
 
 TEST_F(MultiKeyCommandsTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
   const auto pause = [this] {
-    session_.notify_waiter([](session::Waiter& waiter, session::Call& call) { waiter.on_timer(call); });
+    session_.notify_waiter(
+        [](session::Waiter& waiter, session::Call& call) { waiter.on_timer(call); });
   };
   ask("BRPOPLPUSH a b 0");
   answer_procedure("$-1\r\n");

@@ -205,7 +205,8 @@ TEST_F(PipeliningTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
   receive(session_, line("BLPOP b 0.1"));
   for (Session* parked : {&later, &session_}) {
     EXPECT_FALSE(parked->is_waiting());
-    parked->notify_waiter([](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
+    parked->notify_waiter(
+        [](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
   }
   ASSERT_TRUE(later.is_waiting() && session_.is_waiting());
   EXPECT_EQ(worker_.hub().next_timer_ms(), service().mono_ms() + 100);
