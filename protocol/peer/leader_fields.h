@@ -82,7 +82,7 @@ void fields(auto& io, Of<VoteReply> auto& reply) {
 void fields(auto& io, Of<AppendRequest> auto& request) {
   io.varint(request.term, request.probe, request.committed);
   io.flags(request.can_execute, request.has_released);
-  io(request.base, request.inherited, request.previous, request.rounds);
+  io(request.base, request.inherited, request.previous, request.rounds, request.waiting);
   entries_field(io, request.entries);
   io.check([&] { return continue_log(request.entries, request.previous); });
 }
@@ -162,6 +162,15 @@ void fields(auto& io, Of<ExecuteReply> auto& reply) {
     }
   });
   io.check((reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr));
+}
+
+void fields(auto& io, Of<ResendWaits> auto& message) {
+  io.varint(message.term);
+  io(message.is_reply);
+}
+
+void fields(auto& io, Of<Receipts> auto& receipts) {
+  io(receipts.requests, receipts.is_reply);
 }
 
 void fields(auto& /*io*/, Of<EpochMismatch> auto& /*message*/) {}

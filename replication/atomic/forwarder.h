@@ -79,6 +79,10 @@ class Forwarder {
   /// Tells the leader to end the wait of a blocking request, if that is still pending.
   void stop_wait(uint64_t ticket, WaitStop stop, Now now);
   void on_reply(uint16_t group, const ExecuteReply& reply, Now now);
+  bool is_pending(uint16_t group, const RequestId& id) const {
+    return id.source == source_ && queues_.contains(group) &&
+           queues_.at(group).contains(id.sequence);
+  }
   /// Goes through the group's pending requests. It sends those that have not been sent to the
   /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.
   void review(uint16_t group, Now now);

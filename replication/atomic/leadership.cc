@@ -138,6 +138,8 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     }
   } else if (const auto* versions = std::get_if<VersionReply>(&body)) {
     version_queries_.on_reply(from, *versions);
+  } else if (const auto* receipts = std::get_if<Receipts>(&body)) {
+    receive_receipts(from, partition, *receipts);
   } else if (message.epoch < core_.topology.epoch(partition)) {
     network_.send(from, partition, EpochMismatch{});
   } else if (message.epoch == core_.topology.epoch(partition)) {
@@ -146,9 +148,34 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     }
     if (const auto* query = std::get_if<VersionQuery>(&body)) {
       version_queries_.on_query(from, partition, *query, now);
+    } else if (const auto* resend = std::get_if<ResendWaits>(&body)) {
+      receive_roll_call(from, partition, *resend, now);
     } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
+  }
+}
+
+void Leadership::receive_receipts(NodeId from, uint16_t group, Receipts receipts) {
+  if (!std::exchange(receipts.is_reply, true)) {
+    std::erase_if(receipts.requests,
+                  [&](const RequestId& id) { return blocking_forwarder_.is_pending(group, id); });
+    network_.send(from, group, std::move(receipts));
+  } else if (LogReplica* replica = find(group); replica != nullptr) {
+    replica->log().release_replies(receipts.requests);
+    context_.wake(group);
+  }
+}
+
+void Leadership::receive_roll_call(NodeId from, uint16_t group, const ResendWaits& message,
+                                   Now now) {
+  if (!message.is_reply) {
+    locator_.learn(group, message.term, from, 0);
+    blocking_forwarder_.review(group, now);
+    network_.send(from, group, ResendWaits{message.term, /*is_reply=*/true});
+  } else if (Executor* executor = executor_of(group);
+             executor != nullptr && find(group)->log().promise().term == message.term) {
+    executor->roll_call().on_answer(from);
   }
 }
 
@@ -490,9 +517,7 @@ bool Leadership::needs_tick() const {
 void Leadership::expire_histories(Now now) {
   for (const auto& replica : replicas_) {
     if (replica != nullptr) {
-      // A node that is cut off or has no leader will still ask for the replies of its pops.
-      replica->log().history().expire(now, /*may_be_asked=*/core_.topology.members_down() != 0 ||
-                                               replica->log().entries().has_uncommitted());
+      replica->log().history().expire(now);
     }
   }
 }

@@ -112,6 +112,8 @@ class Leadership final : public core::GroupLogs {
   void discard(uint16_t group, Now now);
   bool are_clean(NodeId from, std::span<const SharedEntry> entries,
                  std::span<const PartitionRounds> rounds);
+  void receive_receipts(NodeId from, uint16_t group, Receipts receipts);
+  void receive_roll_call(NodeId from, uint16_t group, const ResendWaits& message, Now now);
   void receive_request(NodeId from, const LeaderMessage& message, const ExecuteRequest& request,
                        Now now);
   void receive_as_replica(NodeId from, const LeaderMessage& message, Now now);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "replication/ring/ring.h"
 
@@ -57,6 +58,15 @@ struct BlockedClient {
   static void fields(auto& io, auto& self) {
     io(self.id.node, self.id.ticket, self.position, self.demand);
   }
+};
+
+/// The peers that may have clients blocked on a group's keys.
+struct WaitingPeers {
+  std::vector<NodeId> nodes = {};    // The nodes of the clients whose home is this group.
+  std::vector<uint16_t> homes = {};  // The homes of the others.
+
+  bool empty() const { return nodes.empty() && homes.empty(); }
+  static void fields(auto& io, auto& self) { io(self.nodes, self.homes); }
 };
 
 }  // namespace kindred

@@ -102,6 +102,7 @@ struct AppendRequest {
   /// True if the log has no entries after `base` for the partitions that have left its group.
   bool has_released = false;
   std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
+  WaitingPeers waiting = {};
 };
 
 struct AppendReply {
@@ -237,8 +238,22 @@ struct StepMail {
 /// message's sender fetch the current one.
 struct EpochMismatch {};
 
-using LeaderMessageBody = std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest,
-                                       VoteReply, AppendRequest, AppendReply, ExecuteRequest,
-                                       ExecuteReply, EpochMismatch, VersionQuery, VersionReply>;
+/// Asks a node to send its blocking requests to the leader of `term`. The reply follows them.
+struct ResendWaits {
+  Term term = 0;
+  bool is_reply = false;
+};
+
+/// Asks a node about blocking requests whose replies the log keeps. The reply lists those that the
+/// node will not send again.
+struct Receipts {
+  std::vector<RequestId> requests;
+  bool is_reply = false;
+};
+
+using LeaderMessageBody =
+    std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest, VoteReply, AppendRequest,
+                 AppendReply, ExecuteRequest, ExecuteReply, EpochMismatch, VersionQuery,
+                 VersionReply, ResendWaits, Receipts>;
 
 }  // namespace kindred

@@ -50,6 +50,7 @@ struct TransactionStep {
     /// transaction's locks.
     kWound,
     // Between the leaders of a blocked client's keys, outside any transaction:
+    kRecall,   // Asks a home to restore its clients' places in the group `transaction.home`.
     kCall,     // Tells the client's home that a key has been reserved for it.
     kEndWait,  // The client of the home `transaction.home` no longer waits.
   };

@@ -38,9 +38,9 @@ std::vector<std::pair<std::string, std::string>> WorkerService::config_get(
   return config::matching_directives(*worker_.state().config, patterns);
 }
 
-void WorkerService::visit_hubs(ClientToken token, HubVisit visit) {
+void WorkerService::ask_hubs(ClientToken token, HubQuestion question) {
   workers_.gather<std::string>(
-      [visit](worker::Worker& worker, const auto& answer) { answer(visit(worker.hub())); },
+      [question](worker::Worker& worker, const auto& answer) { question(worker.hub(), answer); },
       [this, token](std::vector<std::string> texts) {
         worker_.hub().keys_done(token, std::move(texts));
       },

@@ -134,7 +134,7 @@ class WorkerService final : public session::NodeService {
   }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
-  void visit_hubs(ClientToken token, HubVisit visit) override;
+  void ask_hubs(ClientToken token, HubQuestion question) override;
   void run_at_hubs(std::function<void(session::SessionHub&)> run) override {
     workers_.post_to_all([run](worker::Worker& worker) { run(worker.hub()); });
   }

@@ -242,17 +242,20 @@ void SessionHub::renew_waits() {
   sessions_.notify_waiters([](Waiter& waiter, Call& call) { waiter.owners_changed(call); });
 }
 
-bool SessionHub::unblock_client(uint64_t client_id, WaitEnd end) {
+void SessionHub::unblock_client(uint64_t client_id, WaitEnd end, const Unblocker& then) {
   Session* wanted = nullptr;
   sessions_.for_each([&](Session& session) {
     if (session.info().id == client_id && session.can_unblock()) {
       wanted = &session;
     }
   });
-  if (wanted != nullptr) {
-    wanted->notify_waiter([end](Waiter& waiter, Call& call) { waiter.end_wait(call, end); });
+  if (wanted == nullptr) {
+    return then(Unblocking::kNotBlocked);
   }
-  return wanted != nullptr;
+  wanted->notify_waiter([&](Waiter& waiter, Call& call) {
+    waiter.set_unblocker(then);
+    waiter.end_wait(call, end);
+  });
 }
 
 }  // namespace kindred::session

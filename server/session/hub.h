@@ -74,8 +74,9 @@ class SessionHub final {
   /// Makes blocked clients register again with the nodes that now serve their keys. Call this after
   /// membership or partition ownership changes.
   void renew_waits();
-  /// Unblocks a client. Returns false if it belongs to another hub or is not blocked.
-  bool unblock_client(uint64_t client_id, WaitEnd end);
+  /// Unblocks a client, and calls `then` once the result is known. A client of another hub counts
+  /// as not blocked.
+  void unblock_client(uint64_t client_id, WaitEnd end, const Unblocker& then);
   /// Returns whether any session or job has postponed work to the next event loop iteration. If so,
   /// the worker must poll the sockets and then call begin_iteration() to continue that work.
   bool any_yields() const {

@@ -655,6 +655,7 @@ void Session::flush_ready() {
   while (!slots().empty() && replies_.first().ready) {
     if (replies_.first().task != nullptr) {
       if (waiter_ != nullptr) {
+        waiter_->answer_unblocker(Unblocking::kNotBlocked);
         std::exchange(waiter_, nullptr)->replied();
         hub_.sessions().set_timer(*this, 0);
       }

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "replication/base/assert.h"
@@ -56,6 +57,14 @@ enum class WaitEnd : uint8_t {
   kStopping,   // The node is shutting down.
 };
 
+/// What CLIENT UNBLOCK has achieved.
+enum class Unblocking : uint8_t {
+  kNotBlocked,  // The client was not blocked, or was served first.
+  kUnblocked,
+  kUndecided,  // No leader has told in time whether the client was served first.
+};
+using Unblocker = std::function<void(Unblocking)>;
+
 /// Receives events for a command that is blocked on keys (see docs/design/blocking.md).
 /// The client has no other command in flight.
 class Waiter {
@@ -77,6 +86,17 @@ class Waiter {
   virtual bool is_ending() const = 0;
   /// Called after the command has written its reply, including an error reply.
   virtual void replied() = 0;
+
+  void set_unblocker(Unblocker unblocker) { unblocker_ = std::move(unblocker); }
+  /// Answers the CLIENT UNBLOCK that is waiting for this command to end, if there is one.
+  void answer_unblocker(Unblocking result) {
+    if (const Unblocker unblocker = std::exchange(unblocker_, nullptr)) {
+      unblocker(result);
+    }
+  }
+
+ private:
+  Unblocker unblocker_;
 };
 
 }  // namespace kindred::session

@@ -125,6 +125,24 @@ class ThreeNodes(unittest.TestCase):
             client.rpush(key, "job")
             self.assertEqual(client.llen(key), 1)
 
+    def test_client_unblock_tells_whether_it_came_before_a_push(self):
+        for _ in range(15):
+            key, node, client = self.next_round()
+            waiter, number = self.send(node, "BLPOP", key, 0)
+            wait_until(lambda node=node, number=number: "b" in self.listed(node, number)["flags"], 30, "the client is blocked")
+            pusher, _ = self.send((node + 1) % self.NODES, "RPUSH", key, "job")
+            unblocked = self.clients[node].client_unblock(number)
+            pusher.read_response()
+            self.assertIn((unblocked, waiter.read_response(), client.llen(key)), ((1, None, 1), (0, [key, "job"], 0)))
+
+    def test_nothing_overtakes_a_blocked_client_after_a_flush(self):
+        for _ in range(self.NODES):
+            key, node, client = self.next_round()
+            waiter = self.block(node, "BLPOP", f"other:{key}", key, 0)
+            client.flushall()
+            self.assertEqual(client.pipeline(transaction=False).rpush(key, "job").lpop(key).execute(), [1, None])
+            self.assertEqual(waiter.read_response(), [key, "job"])
+
     def push_during(self, fault, client, keys):
         """Pushes numbered jobs to the keys in turn, before and during the fault. Returns the acknowledged ones."""
         pushed = set()

@@ -212,6 +212,51 @@ TEST_F(BlockedClients, AReplyOfAnySizeIsKeptUntilItIsFetched) {
   EXPECT_TRUE(job_of(client) == job);
 }
 
+TEST_F(BlockedClients, AReplySurvivesARestartOfAllReplicas) {
+  Client served = block(4);
+  Client waiting = block(4);
+  world_.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 4 && leader_body<ExecuteReply>(message) != nullptr;
+  };
+  run(2, push({"a"}));
+  take_down(4);
+  for (int entry = 0; entry < 200; ++entry) {
+    run(1, increment(1));
+    pass_ms(10);
+  }
+  pass_ms(3000);
+  for (NodeId node = 1; node <= 3; ++node) {
+    world_.restart(node);
+  }
+  heal();
+  EXPECT_EQ(job_of(served), "a");
+  run(2, push({"b"}));
+  EXPECT_EQ(job_of(waiting), "b");
+  expect_idle_after_healing();
+}
+
+TEST_F(BlockedClients, AreNotOvertakenAtANewLeader) {
+  Client first = block(4);
+  Client second = block(5);
+  take_down(1);
+  const ClientToken pushed = submit(2, push({"a", "b", "c"}), /*connection=*/7);
+  const ClientToken popped = submit(2, pop(), /*connection=*/7);
+  EXPECT_EQ(await(pushed).integer, 3);
+  EXPECT_EQ(job_in(await(popped)), "c");
+  EXPECT_EQ(job_of(first), "a");
+  EXPECT_EQ(job_of(second), "b");
+}
+
+TEST_F(BlockedClients, AreNotOvertakenAtANewLeaderOfAnotherGroup) {
+  Client client = block(2, {0, kRemote});
+  take_down(4);
+  const ClientToken pushed = submit(5, push({"a"}, kRemote), /*connection=*/7);
+  const ClientToken popped = submit(5, pop(kRemote), /*connection=*/7);
+  await(pushed);
+  EXPECT_EQ(job_in(await(popped)), "nil");
+  EXPECT_EQ(job_of(client), "a");
+}
+
 TEST_F(BlockedClients, WaitAtTheNextLeader) {
   Client client = block(4);
   take_down(1);

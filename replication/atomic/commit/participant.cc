@@ -149,6 +149,7 @@ void Participant::keep_place(const TransactionStep& step, Now now) {
       keys.push_back(term_.core.topology.with_partition(key.ref()));
     }
   }
+  term_.roll_call.note_home(record_.transaction.home);
   term_.blocked.wait_for_home(*step.blocked, record_.transaction.home, keys, now);
 }
 

@@ -135,6 +135,14 @@ bool BlockedClients::call(const Id& id) {
   return true;
 }
 
+void BlockedClients::recall(uint16_t group) {
+  for (auto& [id, client] : clients_) {
+    if (client.groups.contains(group) && std::exchange(client.is_parked, false)) {
+      resume(*client.request);
+    }
+  }
+}
+
 void BlockedClients::resume(const RequestId& request) {
   calls_.push_back({Call::Kind::kRun, request});
   has_changed_ = true;

@@ -67,6 +67,8 @@ class BlockedClients {
   std::optional<LockAge> take_turn(const ExecuteRequest& request);
   /// Tells a client that a key has been reserved for it. Returns false if it no longer waits.
   bool call(const Id& id);
+  /// Makes the clients with a place in `group` run again, because that group has a new leader.
+  void recall(uint16_t group);
   /// Makes a parked request run again.
   void resume(const RequestId& request);
 

@@ -93,6 +93,10 @@ void Executor::on_request(NodeId from, MessageId transfer, const ExecuteRequest&
 }
 
 const Value* Executor::earlier_outcome(const RequestId& id) const {
+  const auto& kept = term_.log.transactions().kept_replies();
+  if (const auto found = kept.find(id); found != kept.end()) {
+    return &found->second.record->outcome;
+  }
   const Value* logged = term_.log.history().find(id);
   if (logged == nullptr) {
     logged = being_logged_.find(id);
@@ -117,7 +121,13 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
         core.topology.cluster().barrier == 0) {
       participants_.try_emplace(message.step->transaction, term_, *message.step, now);
     }
+    if (message.step->kind == TransactionStep::Kind::kRecall) {
+      term_.blocked.recall(message.step->transaction.home);
+    }
     return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
+  }
+  if (message.blocking.ticket != 0) {
+    term_.roll_call.note_node(message.requester);
   }
   const RequestId predecessor{message.id.source, message.after};
   const bool is_early = message.after != 0 && !requests_.contains(predecessor) &&
@@ -179,8 +189,18 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     }
     run_concurrent(now);
     run_queue(now);
+    if (term_.roll_call.is_open()) {
+      term_.roll_call.run(are_all_placed(), now);
+    }
+    kept_replies_.run(relog_through, now);
   }
   decisions_.run(relog_through, now);
+}
+
+/// Returns false while a client that has waited before may lack a place.
+bool Executor::are_all_placed() const {
+  const auto is_blocked = [](const Request* one) { return one->message.blocking.has_waited; };
+  return std::ranges::none_of(queue_, is_blocked) && std::ranges::none_of(concurrent_, is_blocked);
 }
 
 void Executor::run_concurrent(Now now) {
@@ -324,6 +344,10 @@ bool Executor::try_execute(Request& request, Now now) {
 
 /// Returns false while a write must wait, so that its keys' blocked clients can join its batch.
 bool Executor::may_write(const Request& request, Now now) {
+  if (term_.roll_call.is_open() && request.operation().kind == OpKind::kModify &&
+      !request.message.blocking.has_waited) {
+    return false;
+  }
   if (term_.blocked.empty() || request.is_attached || request.operation().kind == OpKind::kRead) {
     return true;
   }
@@ -346,8 +370,11 @@ bool Executor::answer_from_history(Request& request) {
                          types::decode_logged_reply(earlier->bytes(), &outcome, &request.versions);
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
-  const bool may_be_forgotten =
-      request.message.is_in_doubt && id.sequence <= term_.log.history().horizon().requests;
+  // If a blocking request had consumed anything, its reply would still be in the log.
+  const Stamp horizon = request.message.blocking.ticket != 0
+                            ? term_.log.replies_lost_through()
+                            : term_.log.history().horizon().requests;
+  const bool may_be_forgotten = request.message.is_in_doubt && id.sequence <= horizon;
   const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
                            being_logged_.is_finished(id);
   return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
@@ -689,11 +716,10 @@ bool Executor::finish_unserved(Request& request, Outcome outcome) {
 bool Executor::run_step(Request& request, Now now) {
   using Kind = TransactionStep::Kind;
   const TransactionStep& step = *request.message.step;
-  std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
-                                         ? answer_inquiry(step)
-                                     : step.kind == Kind::kCall || step.kind == Kind::kEndWait
-                                         ? answer_wait_step(step)
-                                         : try_participant_step(request.message, now);
+  std::optional<StepResult> result =
+      step.kind == Kind::kInquire || step.kind == Kind::kWound ? answer_inquiry(step)
+      : step.kind >= Kind::kRecall                             ? answer_wait_step(request, now)
+                                   : try_participant_step(request.message, now);
   if (!result) {
     return false;
   }
@@ -747,8 +773,14 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
   return StepResult::confirmed(Status::kAborted);
 }
 
-StepResult Executor::answer_wait_step(const TransactionStep& step) {
-  if (step.kind == TransactionStep::Kind::kEndWait) {
+std::optional<StepResult> Executor::answer_wait_step(const Request& request, Now now) {
+  const TransactionStep& step = *request.message.step;
+  if (step.kind == TransactionStep::Kind::kRecall) {
+    if ((term_.roll_call.awaits_nodes() || !are_all_placed()) &&
+        now.mono_us < request.arrived_us + RollCall::patience_us(term_.core)) {
+      return std::nullopt;
+    }
+  } else if (step.kind == TransactionStep::Kind::kEndWait) {
     term_.blocked.end_for_home(step.blocked->id, step.transaction.home);
   } else if (!term_.blocked.call(step.blocked->id)) {
     return StepResult::immediate(StepReply::Status::kAborted);
@@ -821,7 +853,14 @@ Value Executor::logged_outcome(const Request& request, bool is_logged) {
                                                                 : kLoggedReadBytesMax;
   const bool is_kept = request.outcome != nullptr &&
                        reply_bytes_of(*request.outcome) + versions.size_bytes() <= bytes_max;
-  return is_kept ? Value::taken(types::encode_logged_reply(*request.outcome, versions)) : Value();
+  if (!is_kept) {
+    return {};
+  }
+  const Outcome& outcome = *request.outcome;
+  const bool may_have_consumed = is_logged && request.message.blocking.ticket != 0 &&
+                                 !outcome.is_waiting && outcome.value.size() != 0;
+  return Value::taken(types::encode_logged_reply(
+      outcome, versions, may_have_consumed ? request.message.requester : 0));
 }
 
 Executor::Batch Executor::seal(Now now) {
@@ -847,6 +886,7 @@ Executor::Batch Executor::seal(Now now) {
       being_logged_ = {};
     }
     being_logged_.add(entry.replies, {}, now);
+    std::ranges::move(batch.replies, std::back_inserter(entry.replies));
   }
   for (const RequestId& id : open_) {
     Request& request = requests_.at(id);
@@ -863,6 +903,7 @@ Executor::Batch Executor::seal(Now now) {
   if (!is_logged) {
     unlogged_.add(entry.replies, {}, now);
   }
+  term_.roll_call.seal();
   term_.blocked.seal(is_logged ? entry.position.index : last.index);
   return {is_logged ? seal_entry(entry) : nullptr, std::exchange(open_, {})};
 }

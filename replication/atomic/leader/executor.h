@@ -9,6 +9,7 @@
 
 #include "replication/atomic/commit/coordinator.h"
 #include "replication/atomic/commit/participant.h"
+#include "replication/atomic/leader/kept_replies.h"
 #include "replication/atomic/leader/procedure_attempt.h"
 #include "replication/atomic/leader/term_state.h"
 
@@ -48,7 +49,7 @@ class Executor {
 
   bool has_open_batch() const {
     return !open_.empty() || term_.batch.has_records() || term_.fragments.has_bytes_left() ||
-           term_.blocked.awaits_seal();
+           term_.blocked.awaits_seal() || term_.roll_call.has_news();
   }
   /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
@@ -65,6 +66,7 @@ class Executor {
     term_.working_set.on_key_changed(key);
     term_.blocked.on_key_changed(key);
   }
+  RollCall& roll_call() { return term_.roll_call; }
   FragmentStream& fragments() { return term_.fragments; }
   WorkingSet& working_set() { return term_.working_set; }
   const WorkingSet& working_set() const { return term_.working_set; }
@@ -85,11 +87,12 @@ class Executor {
   /// Returns true if any request is waiting for a key lock or for another group's leader. Such
   /// waits have their own timeouts.
   bool awaits_transactions() const {
-    return !concurrent_.empty() || decisions_.delays_any() || term_.blocked.has_reservations();
+    return !concurrent_.empty() || decisions_.delays_any() || term_.blocked.has_reservations() ||
+           term_.roll_call.is_open();
   }
   bool is_busy() const {
     return !requests_.empty() || !participants_.empty() || !decisions_.empty() ||
-           !term_.blocked.empty();
+           !term_.blocked.empty() || term_.roll_call.is_open();
   }
   bool is_idle() const {
     return !is_busy() && !has_open_batch() && term_.working_set.empty() &&
@@ -179,7 +182,8 @@ class Executor {
   [[nodiscard]] std::optional<StepResult> try_participant_step(const ExecuteRequest& request,
                                                                Now now);
   StepResult answer_inquiry(const TransactionStep& step);
-  StepResult answer_wait_step(const TransactionStep& step);
+  std::optional<StepResult> answer_wait_step(const Request& request, Now now);
+  bool are_all_placed() const;
   [[nodiscard]] bool is_checked(Request& request, Now now);
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
   void open_key(Request& request, WorkingKey& key, Now now);
@@ -187,6 +191,7 @@ class Executor {
 
   TermState term_;
   Decisions decisions_;
+  KeptReplies kept_replies_{term_};
   /// The transactions of other coordinators that hold or await locks in this group.
   std::map<TransactionId, Participant> participants_;
   bool is_restored_ = false;

@@ -223,6 +223,9 @@ LogIndex Leader::first_needed_record() const {
   for (const auto& [id, logged] : log_.transactions().prepared()) {
     first = std::min(first, logged.index());
   }
+  for (const auto& [id, logged] : log_.transactions().kept_replies()) {
+    first = std::min(first, logged.index());
+  }
   const Decisions* open = executor_ ? executor_->decisions() : nullptr;
   for (const auto& [id, logged] : log_.transactions().decisions()) {
     first = open == nullptr || open->contains(id) ? std::min(first, logged.index()) : first;

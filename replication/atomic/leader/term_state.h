@@ -7,6 +7,7 @@
 
 #include "replication/atomic/leader/blocked_clients.h"
 #include "replication/atomic/leader/effect_encoder.h"
+#include "replication/atomic/leader/roll_call.h"
 #include "replication/atomic/leader/working_set.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
@@ -26,6 +27,7 @@ struct OpenBatch {
   /// The writes of those transactions in `resolved` that commit, and of a LargeWrite.
   std::vector<KeyEffect> committed;
   std::vector<DecisionRecord> decisions;
+  std::vector<LoggedReply> replies;  // Those that KeptReplies logs again.
   bool must_sync = false;
   bool has_large_write = false;
 
@@ -39,7 +41,9 @@ struct OpenBatch {
     return has_large_write || operations >= kOperationsMax || bytes >= kBytesTarget ||
            (operations > 0 && work >= kWorkMax);
   }
-  bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
+  bool has_records() const {
+    return !prepared.empty() || !resolved.empty() || !decisions.empty() || !replies.empty();
+  }
 };
 
 /// The state that the parts of an Executor share. It lives for one term of one group.
@@ -79,6 +83,7 @@ class TermState {
   GroupLog& log;
   WorkingSet working_set;
   BlockedClients blocked{context, log.group(), working_set};
+  RollCall roll_call{context, log};
   MergedChanges merged_changes{context};
   OpenBatch batch;
   FragmentStream fragments;

@@ -222,6 +222,7 @@ void Election::adopt_votes(Now now) {
     // executed twice.
     const Stamp present = stamp_at_ms(now.cluster_ms + 2ULL * context_.core.clock_error_ms());
     log_.history().forget({present, present});
+    log_.lose_replies_through(present);
   }
 }
 

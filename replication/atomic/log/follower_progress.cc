@@ -185,7 +185,8 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       {targets.data(), targets.size()}, log_.group(),
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
                     entries.position_of(previous), follower.announced, std::move(unsent),
-                    log_.can_execute(), log_.release() != nullptr, std::move(rounds)},
+                    log_.can_execute(), log_.release() != nullptr, std::move(rounds),
+                    log_.waiting_peers()},
       transfer_, now);
 }
 

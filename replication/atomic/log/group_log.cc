@@ -214,8 +214,16 @@ void GroupLog::truncate_through(LogIndex index) {
   const auto is_kept = [index](const auto& one) { return one.second.index() > index; };
   KINDRED_ASSERT(std::ranges::all_of(transactions_.prepared(), is_kept),
                  "A prepare record stays in the log until its transaction has ended.");
+  KINDRED_ASSERT(std::ranges::all_of(transactions_.kept_replies(), is_kept),
+                 "The reply to a blocking command stays in the log until its node has it.");
   entries_.truncate_through(index);
   transactions_.drop_through(index);
+}
+
+void GroupLog::release_replies(std::span<const RequestId> requests) {
+  for (const RequestId& id : requests) {
+    transactions_.release_reply(id);
+  }
 }
 
 void GroupLog::learn_commit(const LogPosition& committed, Now now) {

@@ -33,6 +33,12 @@ class GroupLog {
   const TermPromise& promise() const { return promise_; }
   const LogStore& store() const { return store_; }
   const TransactionRecords& transactions() const { return transactions_; }
+  /// Lets the replies to these blocking requests be truncated.
+  void release_replies(std::span<const RequestId> requests);
+  /// The request id up to which such replies may be lost, because a majority has lost data.
+  Stamp replies_lost_through() const { return replies_lost_through_; }
+  void lose_replies_through(Stamp sequence) { replies_lost_through_ = sequence; }
+  WaitingPeers& waiting_peers() { return waiting_peers_; }
   const LogGap& gap() const { return gap_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }
@@ -228,6 +234,8 @@ class GroupLog {
   ReplicatedLog entries_;
   RequestHistory history_;
   TransactionRecords transactions_;
+  Stamp replies_lost_through_ = 0;
+  WaitingPeers waiting_peers_;
   LogStore store_;
   LogApplier applier_;
   LogGap gap_;

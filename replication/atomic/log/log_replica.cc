@@ -247,6 +247,7 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
   }
   following_.received = std::max(following_.received, received.value_or(0));
   following_.owes_reply = following_.owes_reply || request.probe != 0 || !received;
+  log_.waiting_peers() = request.waiting;
   if (request.has_released) {
     log_.note_release(request.base, now);
   }

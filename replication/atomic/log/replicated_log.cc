@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/types/outcome_bytes.h"
 
 namespace kindred::atomic {
 
@@ -159,6 +160,13 @@ void TransactionRecords::add(const SharedEntry& committed) {
   for (const DecisionRecord& record : committed->decisions) {
     decisions_[record.transaction] = {committed, &record};
   }
+  for (const LoggedReply& reply : committed->replies) {
+    if (types::recipient_of(reply.outcome.bytes()) != 0) {
+      kept_replies_.erase(kept_replies_.lower_bound({reply.request.source, 0}),
+                          kept_replies_.lower_bound({reply.request.source, reply.finished_below}));
+      kept_replies_[reply.request] = {committed, &reply};
+    }
+  }
 }
 
 void TransactionRecords::drop_through(LogIndex index) {
@@ -168,6 +176,7 @@ void TransactionRecords::drop_through(LogIndex index) {
   const auto is_dropped = [index](const auto& one) { return one.second.index() <= index; };
   std::erase_if(decisions_, is_dropped);
   std::erase_if(prepared_, is_dropped);
+  std::erase_if(kept_replies_, is_dropped);
 }
 
 void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets,
@@ -175,7 +184,6 @@ void RequestHistory::add(std::span<const LoggedReply> replies, std::span<const D
   for (const LoggedReply& reply : replies) {
     Source& source = sources_[reply.request.source];
     source.used_us = now.mono_us;
-    source.idle_us = 0;
     source.finished_below = std::max(source.finished_below, reply.finished_below);
     auto& outcomes = source.outcomes;
     outcomes.insert_or_assign(outcomes.end(), reply.request.sequence, reply.outcome);
@@ -198,22 +206,11 @@ void RequestHistory::expire_sets(Now now) {
   }
 }
 
-/// A source is forgotten in two steps, so that the time for which this node was stalled does not
-/// suffice.
-void RequestHistory::expire(Now now, bool may_be_asked) {
-  constexpr uint64_t kStepUs = kHistoryRetentionMs * 1000 / 2;
-  for (auto& [id, source] : sources_) {
-    if (may_be_asked) {
-      source.used_us = now.mono_us;
-      source.idle_us = 0;
-    } else if (source.idle_us == 0 && now.mono_us > source.used_us + kStepUs) {
-      source.idle_us = now.mono_us;
-    }
-  }
+void RequestHistory::expire(Now now) {
   expire_sets(now);
   std::erase_if(sources_, [&](const auto& one) {
     const Source& source = one.second;
-    const bool is_idle = source.idle_us != 0 && now.mono_us >= source.idle_us + kStepUs;
+    const bool is_idle = now.mono_us > source.used_us + kHistoryRetentionMs * 1000;
     if (is_idle) {
       forget({.requests = source.outcomes.empty() ? source.finished_below
                                                   : source.outcomes.rbegin()->first});
@@ -237,16 +234,12 @@ bool RequestHistory::is_finished(const RequestId& request) const {
 }
 
 std::vector<LoggedReply> RequestHistory::replies() const {
-  // The replies travel in one message. Only those of blocking commands can be very large.
-  constexpr size_t kLargeBytesMax = size_t{512} << 20;
-  size_t large_bytes = 0;
   std::vector<LoggedReply> all;
   for (const auto& [id, source] : sources_) {
     for (const auto& [sequence, outcome] : source.outcomes) {
-      const size_t bytes = outcome.size() >= kLargeValueBytes ? outcome.size() : 0;
-      const bool fits = large_bytes + bytes <= kLargeBytesMax;
-      large_bytes += fits ? bytes : 0;
-      all.push_back({{id, sequence}, source.finished_below, fits ? outcome : Value()});
+      // A reply with a recipient can be very large, and the candidate finds it in the log.
+      const bool is_in_log = types::recipient_of(outcome.bytes()) != 0;
+      all.push_back({{id, sequence}, source.finished_below, is_in_log ? Value() : outcome});
     }
   }
   return all;

@@ -85,8 +85,9 @@ void for_each_key(const LogEntry& entry, Visit visit) {
 /// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);
 
-/// An index of the two-phase commit records in a log's committed entries: the commit decisions, and
-/// the prepare records of transactions that have not ended yet.
+/// An index of the records in a log's committed entries that truncation must not lose: the commit
+/// decisions, the prepare records of transactions that have not ended yet, and the replies to
+/// blocking commands that their nodes may not have received.
 class TransactionRecords {
  public:
   /// The most recent occurrence of a record in the log, which may contain it more than once.
@@ -104,11 +105,15 @@ class TransactionRecords {
 
   const std::map<TransactionId, Logged<PrepareRecord>>& prepared() const { return prepared_; }
   const std::map<TransactionId, Logged<DecisionRecord>>& decisions() const { return decisions_; }
+  const std::map<RequestId, Logged<LoggedReply>>& kept_replies() const { return kept_replies_; }
+  void release_reply(const RequestId& id) { kept_replies_.erase(id); }
+  /// Returns true if there are no records of two-phase commit.
   bool empty() const { return prepared_.empty() && decisions_.empty(); }
 
  private:
   std::map<TransactionId, Logged<PrepareRecord>> prepared_;
   std::map<TransactionId, Logged<DecisionRecord>> decisions_;
+  std::map<RequestId, Logged<LoggedReply>> kept_replies_;
   LogIndex dropped_through_ = 0;
 };
 
@@ -119,9 +124,8 @@ class RequestHistory {
  public:
   void add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets, Now now);
   void forget(const HistoryHorizon& horizon) { horizon_.raise(horizon); }
-  /// Forgets the requests and SETs that are too old to be retried. If `may_be_asked` is set, all
-  /// requests are kept, and their time starts again.
-  void expire(Now now, bool may_be_asked = false);
+  /// Forgets the requests and SETs that are too old to be retried.
+  void expire(Now now);
 
   /// Returns the request's encoded result, or null if it is not recorded. The pointer is valid
   /// until the history changes.
@@ -138,7 +142,6 @@ class RequestHistory {
   struct Source {
     Stamp finished_below = 0;
     uint64_t used_us = 0;
-    uint64_t idle_us = 0;             // When expire() first found the source idle, or 0.
     std::map<Stamp, Value> outcomes;  // The encoded results, indexed by request sequence number.
   };
 

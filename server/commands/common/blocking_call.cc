@@ -74,7 +74,7 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
     if (has_place_) {
       go_on(call);
     } else if (end_ != WaitEnd::kNone || has_timed_out()) {
-      reply_wait_end(call, end_);
+      reply_wait_end(call, *this, end_);
     } else if (has_too_many_keys_) {
       call.error(too_many_awaited_keys_error());
     } else {
@@ -94,7 +94,7 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
     if (!blocking_.has_waited || (end_ == WaitEnd::kNone && has_timed_out())) {
       return false;
     }
-    end_ != WaitEnd::kNone ? reply_wait_end(call, end_) : rest(kFailurePauseMs);
+    end_ != WaitEnd::kNone ? reply_wait_end(call, *this, end_) : rest(kFailurePauseMs);
     return true;
   }
 
@@ -105,7 +105,7 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
     if (!std::exchange(has_place_, false)) {
       const bool is_paused = call.hub().gate().is_paused();
       if (end_ != WaitEnd::kNone || (is_paused && has_timed_out())) {
-        return reply_wait_end(call, end_);
+        return reply_wait_end(call, *this, end_);
       }
       if (const auto allowed = session::check_permissions(client_, spec_, args_); !allowed) {
         return call.error(allowed.error());
@@ -126,6 +126,7 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
   void set_timer(uint64_t in_ms) {
     const uint64_t now_ms = client_.hub().service().mono_ms();
     const bool awaits_deadline = deadline_ms_ > now_ms || (deadline_ms_ != 0 && is_resting_);
+    in_ms = undecided_at_ms_ > now_ms ? std::min(in_ms, undecided_at_ms_ - now_ms) : in_ms;
     if (!client_.lifecycle().is_closed()) {
       client_.hub().sessions().set_timer(
           client_, std::min(now_ms + in_ms, awaits_deadline ? deadline_ms_ : UINT64_MAX));
@@ -175,6 +176,9 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
   }
 
   void on_timer(Call& call) override {
+    if (undecided_at_ms_ != 0 && call.service().mono_ms() >= undecided_at_ms_) {
+      answer_unblocker(session::Unblocking::kUndecided);
+    }
     set_timer(kIdleTimerMs);
     review(call);
   }
@@ -185,6 +189,12 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
     end_ = why;
     if (why == WaitEnd::kGone && blocking_.has_waited) {
       client_.mark_wait_abandoned();
+    }
+    if (why == WaitEnd::kTimeout || why == WaitEnd::kUnblocked) {
+      undecided_at_ms_ = call.service().mono_ms() + call.hub().request_timeout_ms();
+      set_timer(kIdleTimerMs);
+    } else {
+      answer_unblocker(session::Unblocking::kNotBlocked);
     }
     review(call);
   }
@@ -204,6 +214,7 @@ class BlockingCall final : public session::ProcedureCall, private session::Waite
   const uint64_t deadline_ms_;    // The monotonic deadline, or 0 for none.
   const bool has_too_many_keys_;  // Each request locks all keys, so the command may not wait.
   mutable Route sent_;            // Where the latest request went.
+  uint64_t undecided_at_ms_ = 0;  // When CLIENT UNBLOCK stops waiting for the outcome.
   WaitEnd end_ = WaitEnd::kNone;
   bool has_place_ = false;   // True if the leader awaits the next request.
   bool is_resting_ = false;  // True while no request is in flight.

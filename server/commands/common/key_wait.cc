@@ -29,7 +29,8 @@ uint64_t wait_deadline_ms(Call& call, uint64_t timeout_ms) {
   return timeout_ms == 0 ? 0 : (call.service().mono_us() + 999) / 1000 + timeout_ms;
 }
 
-void reply_wait_end(Call& call, session::WaitEnd end) {
+void reply_wait_end(Call& call, session::Waiter& waiter, session::WaitEnd end) {
+  waiter.answer_unblocker(session::Unblocking::kUnblocked);
   call.slot().started_us = call.service().mono_us();
   if (end == session::WaitEnd::kGone) {
     call.session().mark_wait_abandoned();
@@ -86,7 +87,7 @@ void KeyWait::found_nothing(Call& call) {
     return call.reply().null_array();
   }
   if (end_ != session::WaitEnd::kNone || has_timed_out(call)) {
-    return reply_wait_end(call, end_);
+    return reply_wait_end(call, *this, end_);
   }
   // A client renews its wait for each key every second, which must not keep the node busy.
   if (options_.keys > session::kPartsMax) {
@@ -145,7 +146,7 @@ void KeyWait::on_timer(Call& call) {
     return schedule_timer(call);  // Let the attempt in flight finish first.
   }
   if (has_timed_out(call)) {
-    return reply_wait_end(call, end_);
+    return reply_wait_end(call, *this, end_);
   }
   if (std::exchange(retries_, false) && !call.hub().gate().is_paused()) {
     std::vector<uint32_t> all(options_.keys);
@@ -171,7 +172,7 @@ void KeyWait::end_wait(Call& call, session::WaitEnd why) {
     call.session().mark_wait_abandoned();
   }
   if (!is_trying_) {
-    reply_wait_end(call, end_);
+    reply_wait_end(call, *this, end_);
   }
 }
 

@@ -17,7 +17,7 @@ namespace kindred::commands {
 /// Returns the monotonic time at which a wait times out, or 0 if `timeout_ms` is 0.
 [[nodiscard]] uint64_t wait_deadline_ms(Call& call, uint64_t timeout_ms);
 /// Writes the reply of a wait that ends without data. WaitEnd::kNone means a timeout.
-void reply_wait_end(Call& call, session::WaitEnd end);
+void reply_wait_end(Call& call, session::Waiter& waiter, session::WaitEnd end);
 [[nodiscard]] std::string too_many_awaited_keys_error();
 /// Returns true for the errors after which nothing was consumed and a later attempt may succeed.
 [[nodiscard]] bool is_passing_failure(OutcomeCode code);

@@ -241,13 +241,25 @@ void run_client_unblock(Call& call) {
     return;
   }
   const auto end = sends_error ? session::WaitEnd::kUnblocked : session::WaitEnd::kTimeout;
-  const auto unblock = [client, end](session::SessionHub& hub) {
-    return std::string(hub.unblock_client(client, end) ? "1" : "");
+  using session::Unblocking;
+  const auto text_of = [](Unblocking result) { return std::to_string(static_cast<int>(result)); };
+  const auto unblock = [=](session::SessionHub& hub, const auto& answer) {
+    hub.unblock_client(client, end, [=](Unblocking result) { answer(text_of(result)); });
   };
   // The blocked client may belong to any worker thread.
-  query_workers(call, unblock, [](Call& later, std::vector<std::string>& workers) {
-    later.reply().integer(std::count(workers.begin(), workers.end(), "1"));
-  });
+  request_strings(
+      call,
+      [unblock](session::NodeService& service, ClientToken token) {
+        service.ask_hubs(token, unblock);
+      },
+      [text_of](Call& later, std::vector<std::string>& workers) {
+        if (std::ranges::contains(workers, text_of(Unblocking::kUndecided))) {
+          return later.error(
+              "NOQUORUM the client stops waiting as soon as its keys have a leader, unless it has "
+              "already been served");
+        }
+        later.reply().integer(std::ranges::count(workers, text_of(Unblocking::kUnblocked)));
+      });
 }
 
 void run_client_pause(Call& call) {

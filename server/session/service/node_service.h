@@ -132,7 +132,15 @@ class NodeService {
   /// visit_hubs() runs this function with each worker's hub, on that worker's thread. keys_done()
   /// receives one result for each worker.
   using HubVisit = std::function<std::string(SessionHub&)>;
-  virtual void visit_hubs(ClientToken token, HubVisit visit) = 0;
+  void visit_hubs(ClientToken token, HubVisit visit) {
+    ask_hubs(token, [visit = std::move(visit)](SessionHub& hub, const HubAnswer& answer) {
+      answer(visit(hub));
+    });
+  }
+  /// Like visit_hubs(), but each worker passes its result to `answer`, at once or later.
+  using HubAnswer = std::function<void(std::string)>;
+  using HubQuestion = std::function<void(SessionHub&, const HubAnswer& answer)>;
+  virtual void ask_hubs(ClientToken token, HubQuestion question) = 0;
   /// Runs a function with each worker's hub, on that worker's thread. There is no completion.
   virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
   /// Calls SessionHub::answer() on every worker of every node. keys_done() receives the summed

@@ -55,11 +55,24 @@ class BlockingCommand : public std::enable_shared_from_this<BlockingCommand> {
     }
   }
 
+  /// A reply can be lost with a majority's data or with its whole log, and a write quorum above the
+  /// majority may not be reached.
+  bool may_be_unknown() const {
+    const Plan& plan = cluster_.plan();
+    const uint32_t key = cluster_.key_index(request_.operation.key);
+    return cluster_.has_lost() || plan.write_quorum(key) > plan.replicas / 2 + 1 ||
+           cluster_.membership_checker().regroupings_since(result_.call.began_us) != 0;
+  }
+
   void on_reply(const Reply& reply) {
     const WriteResult write_result = write_result_of(reply);
     const Outcome& outcome = reply.outcome;
     if (cluster_.plan().is_fault_free && write_result != WriteResult::kAcked) {
       cluster_.oracle().fail("a blocking command failed without any fault");
+    }
+    if (write_result == WriteResult::kUnknown && !reply.is_lost && !may_be_unknown()) {
+      cluster_.oracle().fail("the outcome of a blocking command is unknown, although node " +
+                             std::to_string(result_.call.node) + " lives");
     }
     if (write_result == WriteResult::kAcked && outcome.is_waiting) {
       cluster_.probes().add("blocking_renewed");

@@ -41,7 +41,8 @@ std::string transaction_text(const TransactionId& id) {
 
 std::string step_text(const TransactionStep& step) {
   constexpr const char* kKinds[] = {" lock",   " run",   " prepare", " validate",
-                                    " commit", " abort", " inquire", " wound"};
+                                    " commit", " abort", " inquire", " wound",
+                                    " recall", " call",  " end_wait"};
   std::string line = kKinds[static_cast<size_t>(step.kind)] + transaction_text(step.transaction) +
                      field("number", step.number) + field("incarnation", step.incarnation % kShort);
   for (const KeyHolder& key : step.keys) {
@@ -61,6 +62,12 @@ struct MessageText {
     return "Heartbeat" + field("reply", body.is_reply);
   }
   std::string operator()(const EpochMismatch&) const { return "EpochMismatch"; }
+  std::string operator()(const ResendWaits& body) const {
+    return "ResendWaits" + field("term", body.term) + field("reply", body.is_reply);
+  }
+  std::string operator()(const Receipts& body) const {
+    return "Receipts" + field("requests", body.requests.size()) + field("reply", body.is_reply);
+  }
   std::string operator()(const VersionQuery& body) const {
     return "VersionQuery" + field("id", body.id % kShort) +
            field("awaits", body.kind == VersionQuery::Kind::kAwait) +

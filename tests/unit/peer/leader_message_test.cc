@@ -77,7 +77,9 @@ class LeaderMessageTest : public testing::Test {
             from_site,
             ExecuteReply{1, {2, 3}, 4, ExecuteReply::Status::kDone, outcome, nullptr, {version}},
             VersionQuery{VersionQuery::Kind::kAwait, 1, 2, {version}},
-            VersionReply{1, true, 2, {version.context}, changes}};
+            VersionReply{1, true, 2, {version.context}, changes},
+            ResendWaits{1, true},
+            Receipts{{{1, 2}, {3, 4}}, true}};
   }
 
   Message wrap(const LeaderMessageBody& body) const {

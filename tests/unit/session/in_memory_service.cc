@@ -323,8 +323,8 @@ std::vector<std::pair<std::string, std::string>> InMemoryService::config_get(
   return found;
 }
 
-void InMemoryService::visit_hubs(ClientToken token, HubVisit visit) {
-  hub_.keys_done(token, {visit(hub_)});
+void InMemoryService::ask_hubs(ClientToken token, HubQuestion question) {
+  question(hub_, [this, token](std::string text) { hub_.keys_done(token, {std::move(text)}); });
 }
 
 NodeId InMemoryService::self() {

@@ -83,7 +83,7 @@ class InMemoryService final : public session::NodeService {
   }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
-  void visit_hubs(ClientToken token, HubVisit visit) override;
+  void ask_hubs(ClientToken token, HubQuestion question) override;
   void run_at_hubs(std::function<void(session::SessionHub&)> run) override { run(hub_); }
   void poll(ClientToken token, notifications::PollQuery query) override;
   void announce(notifications::PollQuery query) override;

@@ -128,7 +128,7 @@ class ScriptedService final : public session::NodeService {
       const std::vector<std::string>&) override {
     return {};
   }
-  void visit_hubs(ClientToken token, HubVisit) override { other_tokens_.push_back(token); }
+  void ask_hubs(ClientToken token, HubQuestion) override { other_tokens_.push_back(token); }
   void run_at_hubs(std::function<void(session::SessionHub&)>) override {}
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
   void replicate_libraries(ClientToken token,
