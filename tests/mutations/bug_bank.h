@@ -196,6 +196,8 @@
   X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
   X(fragments_truncated, "the log drops fragments before their write is applied")                  \
   X(silent_node_served, "an element is popped for a client whose node may be dead")                \
+  X(roll_call_skipped, "a new leader lets commands overtake the blocked clients")                  \
+  X(popped_reply_truncated, "the log drops a reply to a pop before its node has it")               \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
   X(waiting_read_keeps_ttl, "a pipelined read misses the renewal of a TTL while it waits")         \
   X(undeclared_group_used, "a script overtakes its pipeline in a group that it has not declared")  \
