@@ -92,6 +92,7 @@ void fields(auto& io, Of<AppendRequest> auto& request) {
   io.varint(request.term, request.probe, request.committed);
   io.flags(request.can_execute, request.has_released, request.is_checked);
   io(request.base, request.inherited, request.previous, request.rounds, request.direct_marks);
+  io(request.waiting);
   entries_field(io, request.entries);
   io.check([&] { return continue_log(request.entries, request.previous); });
 }
@@ -104,10 +105,11 @@ void fields(auto& io, Of<AppendReply> auto& reply) {
 }
 
 void fields(auto& io, Of<TransactionStep> auto& step) {
-  io.choice(step.kind, TransactionStep::Kind::kWound);
+  io.choice(step.kind, TransactionStep::Kind::kEndWait);
   io.varint(step.number, step.now_ms);
   io(step.incarnation, step.age.began, step.age.home, step.transaction, step.tag);
-  io(step.keys, step.effects);
+  io(step.keys, step.effects, step.blocked);
+  io.check(step.kind < TransactionStep::Kind::kCall || step.blocked.has_value());
 }
 
 void fields(auto& io, Of<LockedKey> auto& key) {
@@ -144,7 +146,7 @@ void fields(auto& io, Of<ExecuteRequest> auto& request) {
   io.varint(request.term, request.attempt, request.grouping);
   io(request.requester, request.leader, request.id, request.after, request.finished_below);
   io(request.is_in_doubt, request.interruptions, request.replicas, request.synced);
-  io(request.is_conditional, request.step, request.site);
+  io(request.is_conditional, request.step, request.site, request.blocking);
   if constexpr (kIsReader<decltype(io)>) {
     std::optional<Operation> operation;
     io(operation);
@@ -157,7 +159,7 @@ void fields(auto& io, Of<ExecuteRequest> auto& request) {
 }
 
 void fields(auto& io, Of<ExecuteReply> auto& reply) {
-  io.choice(reply.status, ExecuteReply::Status::kInterrupted);
+  io.choice(reply.status, ExecuteReply::Status::kParked);
   io.varint(reply.attempt);
   io(reply.requester, reply.id, reply.interruptions, reply.step, reply.versions);
   io.optional(reply.outcome, [&io](auto& outcome) {
@@ -170,6 +172,15 @@ void fields(auto& io, Of<ExecuteReply> auto& reply) {
     }
   });
   io.check((reply.status == ExecuteReply::Status::kDone) == (reply.outcome != nullptr));
+}
+
+void fields(auto& io, Of<ResendWaits> auto& message) {
+  io.varint(message.term);
+  io(message.is_reply);
+}
+
+void fields(auto& io, Of<Receipts> auto& receipts) {
+  io(receipts.requests, receipts.is_reply);
 }
 
 void fields(auto& /*io*/, Of<EpochMismatch> auto& /*message*/) {}

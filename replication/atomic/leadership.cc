@@ -94,6 +94,14 @@ void Leadership::for_each_log(uint16_t partition, Visit visit) const {
   }
 }
 
+void Leadership::submit_blocking(Forwarder::Submission submission, NodeId client, Now now) {
+  if (blocking_site_requests_.applies_to(submission.message.operation->operation)) {
+    blocking_site_requests_.submit(std::move(submission), client, now);
+  } else {
+    blocking_forwarder_.submit(std::move(submission), now);
+  }
+}
+
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
   if (!core_.topology.has_cluster() || message.body == nullptr) {
@@ -116,14 +124,22 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   if (const auto* request = std::get_if<ExecuteRequest>(&body)) {
     receive_request(from, message, *request, now);
   } else if (const auto* reply = std::get_if<ExecuteReply>(&body)) {
-    reply->requester == core_.self ? forwarder_.on_reply(partition, *reply, now)
-                                   : network_.send(reply->requester, partition, body, message.id);
+    if (reply->requester != core_.self) {
+      return network_.send(reply->requester, partition, body, message.id);
+    }
+    forwarder_.on_reply(partition, *reply, now);
+    blocking_forwarder_.on_reply(partition, *reply, now);
   } else if (const auto* heartbeat = std::get_if<Heartbeat>(&body)) {
     if (!heartbeat->is_reply) {
       network_.send(from, partition, Heartbeat{.is_reply = true});
     }
+    for (const uint16_t group : std::exchange(context_.awaiting_heartbeats, {})) {
+      context_.wake(group);
+    }
   } else if (const auto* versions = std::get_if<VersionReply>(&body)) {
     version_queries_.on_reply(from, *versions);
+  } else if (const auto* receipts = std::get_if<Receipts>(&body)) {
+    receive_receipts(from, partition, *receipts);
   } else if (message.epoch < core_.topology.epoch(partition)) {
     network_.send(from, partition, EpochMismatch{});
   } else if (message.epoch == core_.topology.epoch(partition)) {
@@ -132,9 +148,34 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     }
     if (const auto* query = std::get_if<VersionQuery>(&body)) {
       version_queries_.on_query(from, partition, *query, now);
+    } else if (const auto* resend = std::get_if<ResendWaits>(&body)) {
+      receive_roll_call(from, partition, *resend, now);
     } else if (holds(partition)) {
       receive_as_replica(from, message, now);
     }
+  }
+}
+
+void Leadership::receive_receipts(NodeId from, uint16_t group, Receipts receipts) {
+  if (!std::exchange(receipts.is_reply, true)) {
+    std::erase_if(receipts.requests,
+                  [&](const RequestId& id) { return blocking_forwarder_.is_pending(group, id); });
+    network_.send(from, group, std::move(receipts));
+  } else if (LogReplica* replica = find(group); replica != nullptr) {
+    replica->log().release_replies(receipts.requests);
+    context_.wake(group);
+  }
+}
+
+void Leadership::receive_roll_call(NodeId from, uint16_t group, const ResendWaits& message,
+                                   Now now) {
+  if (!message.is_reply) {
+    locator_.learn(group, message.term, from, 0);
+    blocking_forwarder_.review(group, now);
+    network_.send(from, group, ResendWaits{message.term, /*is_reply=*/true});
+  } else if (Executor* executor = executor_of(group);
+             executor != nullptr && find(group)->log().promise().term == message.term) {
+    executor->roll_call().on_answer(from);
   }
 }
 
@@ -409,15 +450,6 @@ bool Leadership::run(Now now) {
       ++core_.metrics.storage_failures;
     }
   }
-  if (!core_.woken_retries.empty()) {
-    for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
-      const uint16_t group = LogContext::group_of(ticket);
-      if (Executor* executor = executor_of(group); executor != nullptr) {
-        executor->release(ticket);
-        context_.wake(group);
-      }
-    }
-  }
   if (std::exchange(role_changes_, core_.replicas.role_changes()) !=
       core_.replicas.role_changes()) {
     for (const auto& [group, is_busy] : active_) {
@@ -433,6 +465,7 @@ bool Leadership::run(Now now) {
   version_queries_.run(now);
   for (const uint16_t group : locator_.take_changed()) {
     forwarder_.review(group, now);
+    blocking_forwarder_.review(group, now);
   }
   for (const LeaderNetwork::Local& local : network_.take_local()) {
     receive(
@@ -460,6 +493,7 @@ void Leadership::tick(Now now) {
   locator_.tick(now);
   splitter_.tick(now);
   forwarder_.tick(now);
+  blocking_forwarder_.tick(now);
   key_checks_.tick(now);
   version_queries_.tick(now);
   const bool cleans_up = now.mono_us >= cleanup_at_us_;
@@ -476,8 +510,8 @@ void Leadership::tick(Now now) {
 
 bool Leadership::needs_tick() const {
   return !active_.empty() || !context_.runnable.empty() || forwarder_.needs_tick() ||
-         locator_.needs_tick() || key_checks_.needs_tick() || core_.peers.needs_tick() ||
-         splitter_.needs_tick() || !version_queries_.empty();
+         blocking_forwarder_.needs_tick() || locator_.needs_tick() || key_checks_.needs_tick() ||
+         core_.peers.needs_tick() || splitter_.needs_tick() || !version_queries_.empty();
 }
 
 void Leadership::expire_histories(Now now) {
@@ -676,7 +710,7 @@ void Leadership::on_key_changed(const KeyRef& key) {
   version_queries_.on_key_changed(key);
   const uint16_t group = core_.topology.log_group(key.partition);
   if (Executor* executor = executor_of(group); executor != nullptr) {
-    executor->working_set().on_key_changed(key);
+    executor->on_key_changed(key);
   }
 }
 

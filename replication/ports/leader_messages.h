@@ -121,6 +121,7 @@ struct AppendRequest {
   bool is_checked = false;
   /// How much the leader knows of the receivers' lists.
   boost::container::small_vector<DirectWriteMark, 1> direct_marks = {};
+  WaitingPeers waiting = {};
 };
 
 struct AppendReply {
@@ -192,6 +193,7 @@ struct ExecuteRequest {
   /// The LogGroups::epoch under which the request was addressed to this log. If that has changed,
   /// the leader only looks for the reply of an earlier attempt.
   uint64_t grouping = 0;
+  Blocking blocking = {};  // A later attempt or a status query can stop the wait.
 
   RequestTag tag() const {
     return operation != nullptr ? operation->operation.tag : step != nullptr ? step->tag : 0;
@@ -220,6 +222,7 @@ struct ExecuteReply {
     /// The receiver is no longer the leader. It had begun to execute the request, but logged
     /// nothing.
     kInterrupted,
+    kParked,  // A blocking request has found nothing, and waits at the leader.
   };
   NodeId requester = 0;
   RequestId id;
@@ -248,8 +251,22 @@ struct StepMail {
 /// message's sender fetch the current one.
 struct EpochMismatch {};
 
-using LeaderMessageBody = std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest,
-                                       VoteReply, AppendRequest, AppendReply, ExecuteRequest,
-                                       ExecuteReply, EpochMismatch, VersionQuery, VersionReply>;
+/// Asks a node to send its blocking requests to the leader of `term`. The reply follows them.
+struct ResendWaits {
+  Term term = 0;
+  bool is_reply = false;
+};
+
+/// Asks a node about blocking requests whose replies the log keeps. The reply lists those that the
+/// node will not send again.
+struct Receipts {
+  std::vector<RequestId> requests;
+  bool is_reply = false;
+};
+
+using LeaderMessageBody =
+    std::variant<Heartbeat, FindLeader, FindLeaderReply, VoteRequest, VoteReply, AppendRequest,
+                 AppendReply, ExecuteRequest, ExecuteReply, EpochMismatch, VersionQuery,
+                 VersionReply, ResendWaits, Receipts>;
 
 }  // namespace kindred

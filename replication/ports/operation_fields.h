@@ -105,7 +105,7 @@ void fields(auto& io, Of<Operation> auto& operation) {
   io(operation.tag, quorum.r, quorum.w, quorum.dw, quorum.pr, quorum.pw);
   io.varint(operation.flags, quorum.timeout_ms, operation.expire_at_ms);
   io.varint(operation.replicas_wanted, operation.expected_digest);
-  io.varint(operation.forwarded_ms, operation.blocked_since);
+  io.varint(operation.forwarded_ms);
   if (operation.modification == Modification::kRemoveExpiredFields) {
     io(operation.expired_by_ms);
   }
@@ -120,7 +120,7 @@ void fields(auto& io, Of<Outcome> auto& outcome) {
   io.choice(outcome.unmet, QuorumPart::kDurable);
   bool unused = false;  // Part of the stored format.
   io.flags(outcome.strict, outcome.has_value, outcome.applied, outcome.is_answered, unused,
-           outcome.is_abridged, outcome.is_skipped);
+           outcome.is_abridged, outcome.is_waiting);
   io(outcome.needed, outcome.seen, outcome.effects, outcome.dot, outcome.context, outcome.state);
   io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms, outcome.memory_bytes);
   io(outcome.detail);

@@ -6,8 +6,7 @@ namespace kindred::codec {
 
 /// The offsets and the arguments come first, for edited_offsets() and argument_count().
 void fields(auto& io, Of<types::Command> auto& command) {
-  io(command.edited_offsets, command.args, command.name, command.resp_version);
-  io(command.popped_type, command.seed, command.priority_keys);
+  io(command.edited_offsets, command.args, command.name, command.resp_version, command.seed);
   io.varint(command.memory_bytes_max, command.sent_ms, command.ttl_margin_ms);
 }
 

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "replication/base/small_vector.h"
 #include "replication/ports/operation.h"
@@ -25,11 +24,6 @@ struct Command {
   /// A command whose arguments multiply its reply or its writes fails with kRequestTooLarge instead
   /// of using more memory than this, not counting its largest element.
   uint64_t memory_bytes_max = uint64_t{64} << 20;
-  /// For a pop from the first non-empty of several keys, the stored keys that precede this one. If
-  /// one in the same log group has the type `popped_type`, the leader does not run the command, and
-  /// sets Outcome::is_skipped.
-  std::vector<KeyRef> priority_keys = {};
-  uint8_t popped_type = kTypeString;
   uint64_t sent_ms = 0;        // The time at the client's node, from which a key's new TTL counts.
   uint64_t ttl_margin_ms = 0;  // That node's MutationTime::ttl_margin_ms.
   /// The bytes at which SETRANGE, SETBIT or BITFIELD writes. The write may have to pad the string

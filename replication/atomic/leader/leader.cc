@@ -214,6 +214,9 @@ LogIndex Leader::first_needed_record() const {
   for (const auto& [id, logged] : log_.transactions().prepared()) {
     first = std::min(first, logged.index());
   }
+  for (const auto& [id, logged] : log_.transactions().kept_replies()) {
+    first = std::min(first, logged.index());
+  }
   const Decisions* open = executor_ ? executor_->decisions() : nullptr;
   for (const auto& [id, logged] : log_.transactions().decisions()) {
     first = open == nullptr || open->contains(id) ? std::min(first, logged.index()) : first;
@@ -355,7 +358,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   if (!executor_->working_set().read_durability().is_durable(batch.reads)) {
     return false;
   }
-  if (executor_->decisions()->delays(id)) {
+  if (executor_->decisions()->delays(id) || executor_->awaits_blocked_clients(id)) {
     return false;
   }
   const ExecuteRequest& request = executor_->request(id);

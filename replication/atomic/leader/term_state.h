@@ -5,8 +5,10 @@
 #include <optional>
 #include <vector>
 
+#include "replication/atomic/leader/blocked_clients.h"
 #include "replication/atomic/leader/effect_encoder.h"
 #include "replication/atomic/leader/expiry_recorder.h"
+#include "replication/atomic/leader/roll_call.h"
 #include "replication/atomic/leader/working_set.h"
 #include "replication/atomic/log/group_log.h"
 #include "replication/atomic/log/log_context.h"
@@ -26,6 +28,7 @@ struct OpenBatch {
   /// The writes of those transactions in `resolved` that commit, and of a LargeWrite.
   std::vector<KeyEffect> committed;
   std::vector<DecisionRecord> decisions;
+  std::vector<LoggedReply> replies;  // Those that KeptReplies logs again.
   bool must_sync = false;
   bool has_large_write = false;
   bool has_expiry = false;  // True if ExpiryRecorder has written, perhaps for no request.
@@ -40,7 +43,9 @@ struct OpenBatch {
     return has_large_write || operations >= kOperationsMax || bytes >= kBytesTarget ||
            (operations > 0 && work >= kWorkMax);
   }
-  bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
+  bool has_records() const {
+    return !prepared.empty() || !resolved.empty() || !decisions.empty() || !replies.empty();
+  }
 };
 
 /// The state that the parts of an Executor share. It lives for one term of one group.
@@ -80,6 +85,8 @@ class TermState {
   GroupLog& log;
   DirectWriteWatch& direct_writes;
   WorkingSet working_set;
+  BlockedClients blocked{context, log.group(), working_set};
+  RollCall roll_call{context, log};
   MergedChanges merged_changes{context};
   OpenBatch batch;
   ExpiryRecorder expiries{*this};

@@ -200,7 +200,8 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
                     entries.position_of(previous), follower.announced, std::move(unsent),
                     log_.can_execute(), log_.release() != nullptr, std::move(rounds),
-                    is_checking_ || entries.last().index <= term_start(), std::move(marks)},
+                    is_checking_ || entries.last().index <= term_start(), std::move(marks),
+                    log_.waiting_peers()},
       transfer_, now);
 }
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "replication/base/assert.h"
+#include "replication/types/outcome_bytes.h"
 
 namespace kindred::atomic {
 
@@ -155,6 +156,13 @@ void TransactionRecords::add(const SharedEntry& committed) {
   for (const DecisionRecord& record : committed->decisions) {
     decisions_[record.transaction] = {committed, &record};
   }
+  for (const LoggedReply& reply : committed->replies) {
+    if (types::recipient_of(reply.outcome.bytes()) != 0) {
+      kept_replies_.erase(kept_replies_.lower_bound({reply.request.source, 0}),
+                          kept_replies_.lower_bound({reply.request.source, reply.finished_below}));
+      kept_replies_[reply.request] = {committed, &reply};
+    }
+  }
 }
 
 void TransactionRecords::drop_through(LogIndex index) {
@@ -164,6 +172,7 @@ void TransactionRecords::drop_through(LogIndex index) {
   const auto is_dropped = [index](const auto& one) { return one.second.index() <= index; };
   std::erase_if(decisions_, is_dropped);
   std::erase_if(prepared_, is_dropped);
+  std::erase_if(kept_replies_, is_dropped);
 }
 
 void RequestHistory::add(std::span<const LoggedReply> replies, Now now) {
@@ -212,7 +221,9 @@ std::vector<LoggedReply> RequestHistory::replies() const {
   std::vector<LoggedReply> all;
   for (const auto& [id, source] : sources_) {
     for (const auto& [sequence, outcome] : source.outcomes) {
-      all.push_back({{id, sequence}, source.finished_below, outcome});
+      // A reply with a recipient can be very large, and the candidate finds it in the log.
+      const bool is_in_log = types::recipient_of(outcome.bytes()) != 0;
+      all.push_back({{id, sequence}, source.finished_below, is_in_log ? Value() : outcome});
     }
   }
   return all;

@@ -84,8 +84,9 @@ void for_each_key(const LogEntry& entry, Visit visit) {
 /// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);
 
-/// An index of the two-phase commit records in a log's committed entries: the commit decisions, and
-/// the prepare records of transactions that have not ended yet.
+/// An index of the records in a log's committed entries that truncation must not lose: the commit
+/// decisions, the prepare records of transactions that have not ended yet, and the replies to
+/// blocking commands that their nodes may not have received.
 class TransactionRecords {
  public:
   /// The most recent occurrence of a record in the log, which may contain it more than once.
@@ -103,11 +104,15 @@ class TransactionRecords {
 
   const std::map<TransactionId, Logged<PrepareRecord>>& prepared() const { return prepared_; }
   const std::map<TransactionId, Logged<DecisionRecord>>& decisions() const { return decisions_; }
+  const std::map<RequestId, Logged<LoggedReply>>& kept_replies() const { return kept_replies_; }
+  void release_reply(const RequestId& id) { kept_replies_.erase(id); }
+  /// Returns true if there are no records of two-phase commit.
   bool empty() const { return prepared_.empty() && decisions_.empty(); }
 
  private:
   std::map<TransactionId, Logged<PrepareRecord>> prepared_;
   std::map<TransactionId, Logged<DecisionRecord>> decisions_;
+  std::map<RequestId, Logged<LoggedReply>> kept_replies_;
   LogIndex dropped_through_ = 0;
 };
 

@@ -137,6 +137,7 @@ void InMemoryService::run_queue() {
       const bool may_start = completed_.may_start(next.procedure->position());
       if (may_start) {
         status = next.procedure->resume(*next.keys, &outcome);
+        outcome.is_waiting = false;  // This leader keeps no places for blocked clients.
       }
       if (!may_start || next.keys->has_refused()) {
         status = Procedure::Status::kGiveBack;
@@ -322,8 +323,8 @@ std::vector<std::pair<std::string, std::string>> InMemoryService::config_get(
   return found;
 }
 
-void InMemoryService::visit_hubs(ClientToken token, HubVisit visit) {
-  hub_.keys_done(token, {visit(hub_)});
+void InMemoryService::ask_hubs(ClientToken token, HubQuestion question) {
+  question(hub_, [this, token](std::string text) { hub_.keys_done(token, {std::move(text)}); });
 }
 
 NodeId InMemoryService::self() {
