@@ -27,7 +27,8 @@ class LeaderMessageTest : public testing::Test {
     Operation operation;
     operation.key = record::make_key(key, kSamplePartitions);
     operation.value = Value::borrowed("value");
-    return {1, 2, 3, {4, 5}, 6, true, 7, 8, 9, 10, std::make_shared<OwnedOperation>(operation)};
+    return {1, 2,    3, {4, 5}, 6,  true,
+            7, true, 8, 9,      10, std::make_shared<OwnedOperation>(operation)};
   }
   static ExecuteRequest step(TransactionStep::Kind kind, const KeyEffect& change) {
     ExecuteRequest request;
