@@ -42,7 +42,7 @@ TEST(Write, SendsTheFullStateAndRepliesAfterWAcks) {
 TEST(Write, TwoAcksOfOneNodeCountOnce) {
   Node node;
   Operation put = Node::put("v");
-  set.quorum.w = 3;
+  put.quorum.w = 3;
   const ClientToken token = node.submit(put);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0]);
