@@ -35,9 +35,6 @@ void ClockSync::update_cluster_clock(LocalTime now) {
   if (self_.clock.end_heartbeat(self_.liveness.clock_readings(), self_.config().members.size())) {
     note_offset(now);
   }
-  // Call this again because detection of wall clock jumps only starts once the offset has been
-  // measured, which may have just happened.
-  follow_wall_clock(now);
   if (const bool is_large = self_.clock.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
     is_error_large_ = is_large;
     self_.ports.log(

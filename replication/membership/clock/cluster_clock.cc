@@ -107,13 +107,15 @@ bool ClusterClock::end_heartbeat(std::span<const ClockReading> readings, std::si
 }
 
 int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
-  if (!is_measured_ || member_count < 2) {
+  if (member_count < 2) {
     setting_.base_ms = 0;
     return 0;
   }
   const int64_t jump_ms = setting_.jump_ms(now);
+  // Before the first measurement, the wall clock is all that this node knows. The jump is still
+  // returned, because it outdates the readings that have arrived so far.
+  setting_ = {.offset_ms = setting_.offset_ms - (is_measured_ ? jump_ms : 0)};
   setting_.base_ms = static_cast<int64_t>(setting_.cluster_ms(now) - now.mono_us / 1000);
-  setting_.offset_ms -= jump_ms;
   return jump_ms;
 }
 

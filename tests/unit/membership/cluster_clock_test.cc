@@ -255,6 +255,14 @@ TEST(ClusterClock, OnePeerCorrectsItAfterSuspend) {
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
+// NTP often sets the clock just after a machine has started.
+TEST(ClusterClock, FollowsAndReportsAJumpBeforeTheFirstMeasurement) {
+  ClusterClock clock;
+  clock.follow({0, 10'000}, 3);
+  EXPECT_EQ(clock.follow({0, 90'000}, 3), 80'000);
+  EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
+}
+
 TEST(ClusterClock, UsesTheWallClockWhenAlone) {
   ClusterClock clock;
   const auto others = readings({0, 0});
