@@ -6,11 +6,6 @@ namespace {
 
 class DirectWrites : public LeaderCluster {
  protected:
-  Operation put(std::string_view value, size_t key = 0) const {
-    Operation operation = set(value, key);
-    operation.kind = OpKind::kPut;
-    return operation;
-  }
   /// Has nodes 2 and 3 acknowledge a DPUT, while the leader, node 1, hears nothing at all.
   void put_behind_leader(std::string_view value, size_t key = 0) {
     world_.drops = [](NodeId, NodeId to, const Message&) { return to == 1; };

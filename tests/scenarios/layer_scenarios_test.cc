@@ -444,7 +444,8 @@ TEST(LayerScenarios, HintsOfAllPartitionsAreDeliveredAtOnce) {
   std::vector<std::string> names;
   for (int i = 0; i < 40; ++i) {
     names.push_back("other" + std::to_string(i));
-    set(world, 1, record::make_key(names.back(), kPartitions), "v");
+    submit(world, 1, operation_on(record::make_key(names.back(), kPartitions), OpKind::kPut, "v"));
+    world.settle();
   }
   world.pass_ms(2'000);
   const auto hints = [&world] {

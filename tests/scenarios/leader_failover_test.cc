@@ -439,7 +439,7 @@ TEST_F(BusyReplicas, RequestsFailOneTimeoutAfterTheLastReport) {
 
 TEST_F(BusyReplicas, ReplicaThatHasAnsweredDoesNotProlongAWrite) {
   delay_replica_answers();
-  const ClientToken token = submit(1, set("a"));
+  const ClientToken token = submit(1, put("a"));
   stay_busy(1, 1050);
   EXPECT_TRUE(is_answered(token));
 }
@@ -447,7 +447,7 @@ TEST_F(BusyReplicas, ReplicaThatHasAnsweredDoesNotProlongAWrite) {
 TEST_F(BusyReplicas, ReportsBeforeAReplicasAnswerStillCount) {
   delay_replica_answers();
   break_link(1, 3);
-  Operation write = set("a");
+  Operation write = put("a");
   write.quorum.w = 3;
   const ClientToken token = submit(1, write);
   stay_busy(2, 900);
@@ -461,7 +461,7 @@ TEST_F(BusyReplicas, ReportsBeforeAReplicasAnswerStillCount) {
 TEST_F(BusyReplicas, ReportsWhileAWriteLoadsItsKeyStillCount) {
   delay_replica_answers();
   world_.pending_loads_of_100 = 100;
-  const ClientToken token = submit(1, set("a"));
+  const ClientToken token = submit(1, put("a"));
   ASSERT_NE(world_.loads_under_way, 0U);
   world_.now.mono_us += 900'000;
   shard(1).note_busy(1, world_.now);

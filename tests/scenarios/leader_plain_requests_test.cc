@@ -270,9 +270,8 @@ TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
 
 TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
   const ClientToken token = increment_without_commit();
-  Operation put = set("concurrent");
-  put.kind = OpKind::kPut;
-  submit(1, put);
+  const Operation versioned = put("concurrent");
+  submit(1, versioned);
   heal();
   await(token);
   EXPECT_EQ(run(2, get()).state.siblings.size(), 2U);
@@ -283,9 +282,8 @@ TEST_F(PlainRequests, VersionedReadAtTheLeaderSeesAPutThatMissedIt) {
   expiring.expire_at_ms = world_.now.cluster_ms + 20;
   run(1, expiring);
   break_link(1, 2);
-  Operation put = set("new");
-  put.kind = OpKind::kPut;
-  run(2, put);
+  const Operation versioned = put("new");
+  run(2, versioned);
   pass_ms(25);
   Operation read = get();
   read.flags = op_flag::kWantState | op_flag::kVersioned;
@@ -331,15 +329,14 @@ TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
 }
 
 TEST_F(PlainRequests, VersionedReadWaitsForThePutBeforeIt) {
-  Operation put = set("v");
-  put.kind = OpKind::kPut;
+  const Operation versioned = put("v");
   Operation versions = get();
   versions.flags = op_flag::kVersioned;
   delay([](const Message& message) {
     const auto* forward = std::get_if<Forward>(&message);
     return forward != nullptr && forward->operation->kind == OpKind::kPut;
   });
-  submit(4, put, /*connection=*/1);
+  submit(4, versioned, /*connection=*/1);
   const ClientToken behind = submit(4, versions, /*connection=*/1);
   pass_ms(10);
   heal();
@@ -546,9 +543,8 @@ class WriteBesideMigration : public LeaderCluster, public testing::WithParamInte
 };
 
 TEST_P(WriteBesideMigration, Succeeds) {
-  Operation put = set("put", kOther);
-  put.kind = OpKind::kPut;
-  const ClientToken tokens[] = {submit(2, set("set")), submit(3, put)};
+  const Operation versioned = put("put", kOther);
+  const ClientToken tokens[] = {submit(2, set("set")), submit(3, versioned)};
   migrate_other_keys();
   for (const ClientToken token : tokens) {
     EXPECT_EQ(await(token).code, OutcomeCode::kOk);

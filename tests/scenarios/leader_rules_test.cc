@@ -273,7 +273,7 @@ TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
     is_sent = is_sent || (to == 5 && std::holds_alternative<Replicate>(message));
     return false;
   };
-  submit(1, set("a"));
+  submit(1, put("a"));
   hop();
   EXPECT_TRUE(is_sent);
 }

@@ -176,20 +176,6 @@ TEST_F(Leader, MinorityAcceptsOnlyVersionedRequestsByDefault) {
   EXPECT_EQ(shown(run(5, read).state), "5");
 }
 
-TEST_F(Leader, SloppySetThatAMajorityStoredReachesTheLeader) {
-  configure_quorum({.sloppy = SloppyQuorum::kYes});
-  run(1, increment());
-  // Node 2 finds no leader, because only its writes reach node 3.
-  break_link(1, 2);
-  delay([](const Message& message) { return std::holds_alternative<LeaderMessage>(message); });
-  const ClientToken write = submit(2, set("1000"));
-  pass_ms(700);
-  EXPECT_FALSE(is_answered(write));
-  heal();
-  EXPECT_EQ(await(write).code, OutcomeCode::kOk);
-  EXPECT_EQ(run(1, increment()).integer, 1001);
-}
-
 TEST_F(Leader, AtomicCommandSeesTheSloppyWritesOfAnOutage) {
   configure_quorum({.sloppy = SloppyQuorum::kYes});
   run(4, set("5"));

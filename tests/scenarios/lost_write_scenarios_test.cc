@@ -222,6 +222,11 @@ TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
 // write may have replaced a forwarded one.
 TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
   Store store(5, /*nodes=*/4, /*replicas=*/3);
+  core::ShardConfig config;
+  config.quorum.sloppy = SloppyQuorum::kYes;
+  for (const NodeId node : {1, 2, 3, 4}) {
+    store.peer(node).configure(config);
+  }
   store.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 4; };
   const ClientToken first = store.submit(4, store.operation(OpKind::kSet, "one"));
   store.pass_ms(20);

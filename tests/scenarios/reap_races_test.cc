@@ -284,7 +284,9 @@ void write_at_restored_replicas(World& world, const KeyRef& fresh, uint64_t hint
     one->configure(config);
   }
   world.now.cluster_ms += 1000;  // The write must be later than the round.
-  world.peer(2).shard().submit(1, set_of(fresh, "acknowledged"), world.now);
+  Operation write = set_of(fresh, "acknowledged");
+  write.kind = OpKind::kPut;
+  world.peer(2).shard().submit(1, write, world.now);
   world.settle();
   ASSERT_EQ(world.peer(2).outcomes.at(1).code, OutcomeCode::kOk);
   for (NodeId id = 1; id <= 3; ++id) {

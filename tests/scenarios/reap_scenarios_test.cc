@@ -137,7 +137,7 @@ TEST(ReapScenarios, TombstonesAreReapedEarlyOnceTheyOutnumberTheLiveKeys) {
     world.now.cluster_ms += 6000;
     reap(world);
   };
-  change(OpKind::kSet, 0, 100);
+  change(OpKind::kPut, 0, 100);
   Operation wait;
   wait.kind = OpKind::kWaitForReplicas;
   wait.key = world.key(0);
@@ -324,7 +324,7 @@ TEST(ReapScenarios, AHintStaysWhileABackupMakesItsCheckpoints) {
   World world(17, /*nodes=*/3);
   shard::Shard& holder = world.peer(2).shard();
   holder.set_alive(3, false, world.now);
-  submit(world, 2, OpKind::kSet, world.key(2));
+  submit(world, 2, OpKind::kPut, world.key(2));
   holder.set_alive(3, true, world.now);
   holder.pause_procedures({1, 2, 3});
   world.pass_ms(200);
@@ -442,7 +442,7 @@ TEST(ReapScenarios, HintOfAReturningNodeDoesNotRestoreADeletedKey) {
   World world(4, /*nodes=*/3);
   const KeyRef key = world.key(1);
   set_seen(world, 3, false);
-  submit(world, 2, OpKind::kSet, key);
+  submit(world, 2, OpKind::kPut, key);
   ASSERT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
   set_seen(world, 2, false);
   world.peer(1).shard().set_alive(3, true, world.now);
@@ -474,7 +474,7 @@ TEST(ReapScenarios, PendingHintDelaysTheRound) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   world.peer(2).shard().set_alive(3, false, world.now);
-  submit(world, 2, OpKind::kSet, world.key(2));
+  submit(world, 2, OpKind::kPut, world.key(2));
   ASSERT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
   reap(world);
   EXPECT_EQ(metrics(world, kDriver).reap_rounds, 0U);
@@ -495,7 +495,7 @@ TEST(ReapScenarios, HintsForAReplicaWithoutRoomGoToTheOthersAndDoNotDelayTheRoun
   World world(17, /*nodes=*/3);
   hold_everywhere(world, world.key(1), tombstone(world));
   world.peer(2).shard().set_alive(3, false, world.now);
-  submit(world, 2, OpKind::kSet, world.key(2));
+  submit(world, 2, OpKind::kPut, world.key(2));
   ASSERT_EQ(world.peer(2).shard().hints().pending_count(), 1U);
   take_room(world, 3);
   world.peer(2).shard().set_alive(3, true, world.now);

@@ -48,11 +48,11 @@ TEST(RepairScenarios, FailedHintedHandoffIsRetried) {
   Peer& target = world.peer(3);
   keeper.shard().set_alive(3, false, world.now);
   const KeyRef key = world.key(1);
-  Operation set;
-  set.kind = OpKind::kSet;
-  set.key = key;
-  set.value = Value::borrowed("written meanwhile");
-  keeper.shard().submit(1, set, world.now);
+  Operation put;
+  put.kind = OpKind::kPut;
+  put.key = key;
+  put.value = Value::borrowed("written meanwhile");
+  keeper.shard().submit(1, put, world.now);
   world.settle();
   ASSERT_EQ(keeper.shard().hints().pending_count(), 1U);
 

@@ -107,6 +107,7 @@ void write(World& world, NodeId at, const KeyRef& key, OpKind kind, uint64_t ttl
   operation.kind = kind;
   operation.modification = Modification::kDelete;  // Used only by kModify.
   operation.key = key;
+  operation.quorum.w = kind == OpKind::kSet ? 1 : QuorumSpec::kAsConfigured;  // No log is needed.
   operation.value = Value::borrowed("value");
   operation.expire_at_ms = ttl_ms == 0 ? 0 : world.now.cluster_ms + ttl_ms;
   world.peer(at).shard().submit(++world.tokens, operation, world.now);

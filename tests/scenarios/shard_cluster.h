@@ -74,6 +74,11 @@ class ShardCluster : public testing::Test {
     operation.value = Value::copied(value);
     return operation;
   }
+  Operation put(std::string_view value, size_t key = 0) const {
+    Operation operation = set(value, key);
+    operation.kind = OpKind::kPut;
+    return operation;
+  }
   Operation modify(calls::Change what, std::string_view value = {}, size_t key = 0) const {
     Operation operation = set(value, key);
     operation.kind = OpKind::kModify;

@@ -80,6 +80,9 @@ bool DirectWriteWatch::on_report(NodeId from, const AppendReply& reply, Now now)
       missed_.try_emplace(write, mode_ == Mode::kChecking ? passed_ : 0);
     }
   }
+  if (has_failed_) {
+    return false;  // The follower must go on refusing the entries.
+  }
   followers_.acknowledge(from, end);
   if (writes.size() >= DirectWriteList::kUrgentWrites) {
     followers_.contact(from);
@@ -88,6 +91,8 @@ bool DirectWriteWatch::on_report(NodeId from, const AppendReply& reply, Now now)
 }
 
 void DirectWriteWatch::take_reports() {
+  // Without a majority of known lists, nothing can show that the requests have missed no write.
+  has_failed_ = has_failed_ || (!unadopted_.empty() && !followers_.is_reachable());
   while (!has_failed_ && !rounds_.empty() && followers_.is_confirmed(rounds_.front().probe)) {
     passed_ = rounds_.front().through;
     rounds_.pop_front();
@@ -96,6 +101,7 @@ void DirectWriteWatch::take_reports() {
       followers_.set_checking(true);
       for (const auto& [follower, list] : std::exchange(unadopted_, {})) {
         adopt(follower, list);
+        followers_.contact(follower);
       }
     }
   }

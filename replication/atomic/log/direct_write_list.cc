@@ -17,6 +17,13 @@ bool DirectWriteList::add(const DirectWrite& write) {
              : writes_.size() >= kUrgentWrites && std::has_single_bit(writes_.size());
 }
 
+bool DirectWriteList::objects_to(const AppendRequest& request) const {
+  // The first entry of a term is empty.
+  const bool has_requests = !request.entries.empty() &&
+                            request.entries.back()->position.index > request.inherited.index + 1;
+  return has_requests && !request.is_checked && (!is_known_ || !writes_.empty());
+}
+
 void DirectWriteList::acknowledge(const AppendRequest& request) {
   is_leader_checking_ = request.is_checked;
   const auto known = std::ranges::find(request.direct_marks, end_.list, &DirectWriteMark::list);

@@ -25,9 +25,7 @@ class DirectWriteList {
   void acknowledge(const AppendRequest& request);
   /// Returns true if the leader may have executed the request's entries without knowing of a direct
   /// write that this replica has stored.
-  bool objects_to(const AppendRequest& request) const {
-    return !request.entries.empty() && !request.is_checked && (!is_known_ || !writes_.empty());
-  }
+  bool objects_to(const AppendRequest& request) const;
   /// Adds the list to a reply. `random` is called if the list needs an id.
   void report(AppendReply* reply, const auto& random) {
     end_.list = end_.list != 0 ? end_.list : random() | 1;

@@ -78,8 +78,8 @@ void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, bool is_t
   std::erase_if(follower->large_messages, [&reply](const LargeMessage& sent) {
     return sent.last <= reply.received || reply.status == AppendReply::Status::kUnable;
   });
-  if (reply.status == AppendReply::Status::kMismatch && reply.probe >= follower->resent_at &&
-      !awaits_large_message(*follower, now)) {
+  if (reply.status == AppendReply::Status::kMismatch && is_trusted &&
+      reply.probe >= follower->resent_at && !awaits_large_message(*follower, now)) {
     follower->sent = reply.received;
     follower->large_messages.clear();
     send_to(*follower, /*is_probe=*/true, now);
@@ -199,9 +199,8 @@ void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
       {targets.data(), targets.size()}, log_.group(),
       AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
                     entries.position_of(previous), follower.announced, std::move(unsent),
-                    log_.can_execute(), log_.release() != nullptr, std::move(rounds),
-                    is_checking_ || entries.last().index <= term_start(), std::move(marks),
-                    log_.waiting_peers()},
+                    log_.can_execute(), log_.release() != nullptr, std::move(rounds), is_checking_,
+                    std::move(marks), log_.waiting_peers()},
       transfer_, now);
 }
 

@@ -22,7 +22,7 @@ class FollowerProgress {
   /// Returns how much of the follower's list of direct writes this leader has acknowledged.
   DirectWriteMark direct_mark(NodeId node) const;
   void acknowledge(NodeId node, const DirectWriteMark& mark);
-  /// Sets AppendRequest::is_checked for the entries of requests.
+  /// Sets AppendRequest::is_checked.
   void set_checking(bool is_checking) { is_checking_ = is_checking; }
   /// Makes the next send() request a reply from the follower, which may have missed earlier
   /// messages.

@@ -146,7 +146,9 @@ TEST_F(LocalQuorums, EndWhenASiteBeginsToLeave) {
 TEST_F(LocalQuorums, GlobalRequestsTakeOneRoundTrip) {
   start({.nodes = {4, 4}, .replicas = {3, 3}, .scope = QuorumScope::kGlobal, .round_trip_ms = 150});
   for (NodeId node = 1; node <= node_count(); ++node) {
-    EXPECT_EQ(elapsed_ms(node, set("v")) / 25, 6U) << "node " << node;
+    // A SET first travels to the leader, which is in the first site.
+    EXPECT_EQ(elapsed_ms(node, set("v")) / 25, node <= 4 ? 6U : 12U) << "node " << node;
+    pass_ms(150);
     EXPECT_EQ(elapsed_ms(node, get()) / 25, 6U) << "node " << node;
     Operation read_one = get();
     read_one.quorum.r = 1;

@@ -39,6 +39,7 @@ TEST_F(SiteRelays, EachReplicaAcknowledgesForItself) {
   config_.quorum.write = 6;
   start({.scope = QuorumScope::kGlobal});
   EXPECT_LT(elapsed_ms(1, set("1")), 70U);
+  pass_ms(100);  // The followers learn of the commit.
   EXPECT_TRUE(replicas_agree());
 }
 
@@ -49,6 +50,7 @@ TEST_F(SiteRelays, AHungRelayDelaysOnlyTheFirstWrite) {
   for (int i = 0; i < 50; ++i) {
     EXPECT_LT(elapsed_ms(1, set("2")), 70U);
   }
+  pass_ms(100);  // The followers learn of the commit.
   EXPECT_TRUE(replicas_agree());
 }
 

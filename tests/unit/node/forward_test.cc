@@ -184,7 +184,9 @@ TEST_F(UnresponsivePeerTest, IsAskedAsBeforeOnceItAnswersAnything) {
   ASSERT_EQ(pass(Node::put("w")).to, 3U);
   const Outcome outcome;
   answer_forward(node_, first_, ForwardStatus::kDone, &outcome);
-  EXPECT_EQ(pass(Node::put("x")).to, 2U);
+  Operation set = Node::set("x");  // Unlike a DPUT, it does not avoid a replica that was slow.
+  set.quorum.w = 1;
+  EXPECT_EQ(pass(set).to, 2U);
 }
 
 TEST_F(UnresponsivePeerTest, IsAskedAgainAfterAWhile) {

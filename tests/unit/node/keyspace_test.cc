@@ -20,11 +20,16 @@ Keyspace resolved_by(const std::string& resolver) {
   return keyspace;
 }
 
-/// It is sloppy, because the leader executes a strict SET.
 Keyspace without_registers() {
   Keyspace keyspace = keyspace_of_k();
-  keyspace.sloppy = true;
   keyspace.has_registers = false;
+  return keyspace;
+}
+
+/// The leader would execute a strict SET.
+Keyspace sloppy_without_registers() {
+  Keyspace keyspace = without_registers();
+  keyspace.sloppy = true;
   return keyspace;
 }
 
@@ -148,7 +153,7 @@ TEST(Keyspaces, OverrideTheDefaultQuorums) {
 
 TEST(Keyspaces, ASetWithoutRegistersReplacesWhatAReadShows) {
   Node node;
-  node.set_keyspaces({without_registers()});
+  node.set_keyspaces({sloppy_without_registers()});
   const State elsewhere = put_state({stamp_ms_from(node.now, -5), 9}, "before");
   const ClientToken token = node.submit(Node::set("after"));
   EXPECT_TRUE(node.ports.stores.empty()) << "it reads first";
@@ -170,7 +175,7 @@ TEST(Keyspaces, ASetWithoutRegistersReplacesWhatAReadShows) {
 // A version that arrives between the SET's read and its write must survive as a sibling.
 TEST(Keyspaces, ASetWithoutRegistersKeepsWhatCameAfterItsRead) {
   Node node;
-  node.set_keyspaces({without_registers()});
+  node.set_keyspaces({sloppy_without_registers()});
   node.submit(Node::set("first"));
   node.submit(Node::set("second"));
   const std::vector<Sent> reads = node.ports.take<Fetch>();
@@ -182,9 +187,9 @@ TEST(Keyspaces, ASetWithoutRegistersKeepsWhatCameAfterItsRead) {
 
 TEST(Keyspaces, ASetThatCanNotReadIsRefusedAndNotApplied) {
   Node node;
-  node.set_keyspaces({without_registers()});
+  node.set_keyspaces({sloppy_without_registers()});
   const ClientToken token = node.submit(Node::set("v"));
-  for (int i = 0; i < 2; ++i) {
+  for (int i = 0; i < 3; ++i) {
     for (const Sent& fetch : node.ports.take<Fetch>()) {
       node.answer(fetch, State{}, FetchStatus::kFailed);
     }

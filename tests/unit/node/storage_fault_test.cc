@@ -69,10 +69,16 @@ TEST(StorageFault, ForwardedWritesAreRefused) {
 TEST(StorageFault, SoleReplicaReturnsTheErrorUntilRecovery) {
   Node node({1});
   node.shard().set_storage(StorageFault::kFull);
-  EXPECT_EQ(node.outcome(node.submit(Node::set("v"))).code, OutcomeCode::kStorageFull);
+  const auto result_of = [&node](const Operation& write) {
+    const ClientToken token = node.submit(write);
+    node.pass_ms(50);
+    return node.outcome(token).code;
+  };
+  EXPECT_EQ(result_of(Node::set("v")), OutcomeCode::kStorageFull);
+  EXPECT_EQ(result_of(Node::put("v")), OutcomeCode::kStorageFull);
   EXPECT_TRUE(node.ports.stores.empty());
   node.shard().set_storage(StorageFault::kNone);
-  EXPECT_EQ(node.outcome(node.submit(Node::set("v"))).code, OutcomeCode::kOk);
+  EXPECT_EQ(result_of(Node::set("v")), OutcomeCode::kOk);
   EXPECT_EQ(text(node.ports.held("k").siblings[0].value), "v");
 }
 
