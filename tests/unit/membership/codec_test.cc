@@ -77,6 +77,8 @@ TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   writer.u8(0);   // digests
   writer.u64(0);  // the hash of the address book
   writer.u16(kSupportedProtocols.newest);
+  writer.u64(0);  // the sender's clock offset
+  writer.u8(0);   // whether its time is set
   for (const uint64_t field : {1, 2, 3}) {
     writer.u64(field);  // the sender
   }
