@@ -157,7 +157,7 @@ class FailureTests:
         self.assertEqual(kinds_of(pipeline.execute(raise_on_error=False)),
                          [None, refused, refused, None, None, refused, refused, refused, None] + [refused] * 100)
         self.assertEqual(client.mget(before, "versioned", "sloppy:key"), ["1"] * 3)
-        self.assertEqual(client.exists(failing, *behind), 0)
+        self.assertEqual([key for key in (failing, *behind) if client.exists(key)], [])
 
         with self.assertRaisesRegex(redis.ResponseError, "^NOREPLICAS"):
             client.incr(failing)
@@ -170,6 +170,24 @@ class FailureOnThreeNodes(FailureTests, unittest.TestCase):
 
 class FailureOnFiveNodes(FailureTests, unittest.TestCase):
     NODES = 5
+
+    def test_a_write_to_a_hung_group_stops_those_to_healthy_groups(self):
+        cluster = self.enterContext(Cluster(self.NODES, DIRECTIVES))
+        placement = Placement(cluster)
+        leader, *hung = placement.replicas("failing")
+        (healthy,) = placement.keys("healthy", 1, lambda replicas: not set(replicas) & set(hung))
+        client = connect(leader)
+        client.mset({"failing": 0, healthy: 0})
+        for node in hung:
+            node.pause()
+            self.addCleanup(node.resume)
+
+        pipeline = client.pipeline(transaction=False)
+        pipeline.incr("failing").incr(healthy).execute_command("DPUT", f"{{{healthy}}}versioned", "", 1).set(healthy, 5)
+        failure, *behind = kinds_of(pipeline.execute(raise_on_error=False))
+        self.assertIn(failure, ("NOQUORUM", "NOREPLICAS"))
+        self.assertEqual(behind, ["NOREPLICAS", None, "NOREPLICAS"])
+        self.assertEqual(client.incr(healthy), 1)
 
 
 if __name__ == "__main__":
