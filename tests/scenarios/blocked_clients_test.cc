@@ -53,7 +53,8 @@ class BlockedClients : public TransactionCluster {
   }
   static std::string job_in(const Outcome& outcome) {
     EXPECT_EQ(outcome.code, OutcomeCode::kOk);
-    return std::string(types::ItemReader(outcome.value.bytes()).next().value_or("nil"));
+    const auto jobs = types::split_items(outcome.value.bytes());
+    return std::string(jobs.empty() ? "nil" : jobs.front());
   }
   /// Returns the first job that a plain read finds.
   std::string first_job(size_t key = 0) {
@@ -156,6 +157,37 @@ TEST_F(BlockedClients, APushIsAnsweredOnlyWhenReadsNoLongerFindItsElement) {
   await(pushed);
   EXPECT_EQ(first_job(kRemote), "nil");
   EXPECT_EQ(job_of(client), "a");
+}
+
+TEST_F(BlockedClients, ATransactionWaitsForThemEvenIfItsParticipantHasAskedForTheOutcome) {
+  Client client = block(2, {kThird, kRemote});
+  bool is_commit_late = true;
+  bool is_call_late = true;
+  world_.drops = [&](NodeId, NodeId, const Message& message) {
+    return (is_commit_late && is_step(message, StepKind::kCommit)) ||
+           (is_call_late && is_step(message, StepKind::kCall));
+  };
+  const ClientToken pushed = submit(1, transaction({increment(), push({"a"}, kRemote)}));
+  pass_ms(250);
+  is_commit_late = false;
+  pass_ms(250);
+  EXPECT_FALSE(is_answered(pushed));
+  is_call_late = false;
+  await(pushed);
+  EXPECT_EQ(first_job(kRemote), "nil");
+  EXPECT_EQ(job_of(client), "a");
+  heal();
+}
+
+TEST_F(BlockedClients, KeepTheirPlacesIfTheirNodeIsSilentOnlyBetweenPushes) {
+  Client first = block(4);
+  Client second = block(5);
+  isolate(4);
+  pass_ms(300);
+  heal();
+  pass_ms(100);
+  run(1, push({"a", "b"}));
+  EXPECT_EQ(job_of(first) + job_of(second), "ab");
 }
 
 TEST_F(BlockedClients, SeeAllKeysOfATransactionAtOneMoment) {

@@ -388,20 +388,18 @@ void BlockedClients::seal(LogIndex index) {
 }
 
 void BlockedClients::tick(Now now) {
-  core::Peers& peers = context_.core.peers;
   tick_us_ = now.mono_us;
-  bool doubts_any = false;
   for (const auto& [node, clients] : nodes_) {
-    doubts_any |= !peers.watch(node);
+    static_cast<void>(context_.core.peers.watch(node));  // A write then finds it judged already.
   }
-  if (!doubts_any && now.mono_us < scan_at_us_) {
+  if (now.mono_us < scan_at_us_) {
     return;
   }
   scan_at_us_ = now.mono_us + kExpiryScanUs;
   for (auto next = clients_.begin(); next != clients_.end();) {
     Client& client = next++->second;
     const bool has_expired = now.mono_us >= client.expires_us;
-    if ((doubts_any && !peers.is_reachable(client.id.node)) || (has_expired && !client.request)) {
+    if (has_expired && !client.request) {
       cancel(Id(client.id));
     } else if (has_expired && std::exchange(client.is_parked, false)) {
       calls_.push_back({Call::Kind::kRenew, *client.request});

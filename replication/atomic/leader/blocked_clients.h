@@ -96,7 +96,7 @@ class BlockedClients {
   bool awaits_seal() const { return !ended_.empty(); }
   /// Records that the log up to `index` holds everything that has been executed.
   void seal(LogIndex index);
-  /// Ends the waits that have not been renewed, and those of nodes that have fallen silent.
+  /// Renews the requests that are due, and ends the waits that have not been renewed.
   void tick(Now now);
 
  private:

@@ -191,8 +191,10 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     term_.working_set.merge_partitions(now);
   }
   term_.working_set.release_applied();
+  std::erase_if(commit_delays_, [this](const auto& one) { return !is_any_pending(one.second); });
   for (auto next = participants_.begin(); next != participants_.end();) {
     next->second.run(relog_through, now);
+    note_commit_delays(next->first, now.mono_us);
     next = next->second.has_ended() ? participants_.erase(next) : std::next(next);
   }
   if (!is_handing_over) {
@@ -201,7 +203,7 @@ void Executor::run(LogIndex relog_through, bool is_handing_over, Now now) {
     }
     run_concurrent(now);
     run_queue(now);
-    if (term_.roll_call.is_open()) {
+    if (term_.roll_call.is_open() && term_.core.topology.cluster().barrier == 0) {
       term_.roll_call.run(are_all_placed(), now);
     }
     kept_replies_.run(relog_through, now);
@@ -715,7 +717,12 @@ bool Executor::run_step(Request& request, Now now) {
   request.outcome = std::move(result->outcome);
   request.step_reply = std::move(result->reply);
   if (result->awaits_log) {
-    return complete(request, std::nullopt);
+    note_commit_delays(step.transaction, request.arrived_us);
+    complete(request, std::nullopt);
+    if (step.kind == Kind::kCommit && commit_delays_.contains(step.transaction)) {
+      request.served_at = commit_delays_.at(step.transaction);
+    }
+    return true;
   }
   reply(request, ExecuteReply::Status::kDone);
   requests_.erase(RequestId(request.message.id));
@@ -835,10 +842,19 @@ void Executor::note_for_blocked(Request& request, const Outcome* outcome) {
   }
 }
 
+void Executor::note_commit_delays(const TransactionId& id, uint64_t arrived_us) {
+  if (auto delays = term_.blocked.take_delays(arrived_us); !delays.empty()) {
+    commit_delays_[id] = std::move(delays);
+  }
+}
+
+bool Executor::is_any_pending(std::span<const BlockedClients::ServedAt> delays) const {
+  return std::ranges::any_of(
+      delays, [this](const auto& index) { return *index > term_.log.entries().committed().index; });
+}
+
 bool Executor::awaits_blocked_clients(const RequestId& id) const {
-  return std::ranges::any_of(requests_.at(id).served_at, [this](const auto& index) {
-    return *index > term_.log.entries().committed().index;
-  });
+  return is_any_pending(requests_.at(id).served_at);
 }
 
 /// Encodes the reply that is kept for retries. The result is empty if the reply is too large. A

@@ -186,6 +186,8 @@ class Executor {
   StepResult answer_inquiry(const TransactionStep& step);
   std::optional<StepResult> answer_wait_step(const Request& request, Now now);
   bool are_all_placed() const;
+  void note_commit_delays(const TransactionId& id, uint64_t arrived_us);
+  bool is_any_pending(std::span<const BlockedClients::ServedAt> delays) const;
   [[nodiscard]] bool acquire_lock(Request& request, WorkingKey& key, Now now);
   void open_key(Request& request, WorkingKey& key, Now now);
   void reply(const Request& request, ExecuteReply::Status status);
@@ -195,6 +197,9 @@ class Executor {
   KeptReplies kept_replies_{term_};
   /// The transactions of other coordinators that hold or await locks in this group.
   std::map<TransactionId, Participant> participants_;
+  /// What the reply to a transaction's commit message must wait for. A participant that has asked
+  /// for the outcome commits before that message arrives.
+  std::map<TransactionId, std::vector<BlockedClients::ServedAt>> commit_delays_;
   bool is_restored_ = false;
   std::map<RequestId, Request> requests_;  // All unanswered requests.
   std::list<Request*> queue_;

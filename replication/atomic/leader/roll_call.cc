@@ -23,8 +23,7 @@ bool add_peer(std::vector<Peer>& peers, Peer peer) {
 }  // namespace
 
 uint64_t RollCall::patience_us(const core::ShardCore& core) {
-  return std::min(2 * timing::kPeerTimeoutUs + 4 * core.topology.farthest_us(),
-                  core.topology.request_timeout_us() / 4);
+  return core.topology.request_timeout_us() / 2;
 }
 
 void RollCall::note_node(NodeId node) {
