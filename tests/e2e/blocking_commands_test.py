@@ -232,13 +232,14 @@ class BlockingCommandsTest(unittest.TestCase):
                 self.wait_blocked(1)
                 if number % 2 == 0:
                     gone.close()
+                    self.wait_blocked(0)  # Until then, the leader may not know of the disconnect.
                     adder.zadd(key, {"job": 1})
                 else:  # The write races with the disconnect.
                     adder.zadd(key, {"job": 1})
                     gone.shutdown(socket.SHUT_RDWR)
             self.wait_blocked(0)
             if number % 2 == 0:
-                wait_until(lambda its=key: adder.zscore(its, "job") is not None, 5, f"{key} has its job")
+                self.assertEqual(adder.zscore(key, "job"), 1)
 
     def test_queued_pops_of_a_disconnected_client_take_nothing(self):
         client = self.client(0)
