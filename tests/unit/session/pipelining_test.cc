@@ -20,6 +20,8 @@ class PipeliningTest : public testing::Test {
   ScriptedService& service() { return worker_.service(); }
   size_t asked() { return service().asked().size(); }
   void resume() { worker_.hub().resume(); }
+  /// Each partition is a log group here, so a strict pipeline would become a transaction.
+  void relax_order() { worker_.settings().strict_pipeline_order = false; }
 
   Worker<ScriptedService> worker_;
   Session& session_ = worker_.connect();
@@ -57,6 +59,10 @@ TEST_F(PipeliningTest, LargeRepliesStayOrderedUnderPartialWrites) {
     service().answer_value(i, values[i]);
     wanted.append("$").append(std::to_string(values[i].size())).append("\r\n");
     wanted.append(values[i]).append("\r\n");
+  }
+  ASSERT_EQ(asked(), 8U) << "The keys are read again, without their values.";
+  for (size_t i = 4; i < 8; ++i) {
+    service().answer_value(i, "");
   }
   resume();
   wanted += "+PONG\r\n";
@@ -220,6 +226,7 @@ TEST_F(PipeliningTest, OnlyTheTimersOfBlockedClientsThatAreDueFire) {
 }
 
 TEST_F(PipeliningTest, AnyOrderOfAnswersGivesTheSameReplies) {
+  relax_order();
   std::vector<size_t> order = {0, 1, 2, 3, 4};
   size_t base = 0;
   do {
@@ -247,7 +254,37 @@ TEST_F(PipeliningTest, CommandsOnManyKeysTakeAnswersInAnyOrder) {
   service().answer_value(3, "found");
   service().answer_value(1, "found");
   service().answer(2);
+  ASSERT_EQ(asked(), 7U);
+  service().answer(5);
+  service().answer_value(6, "");
+  service().answer_value(4, "");
   EXPECT_EQ(sent(session_), "+OK\r\n:2\r\n");
+}
+
+TEST_F(PipeliningTest, KeysThatChangeBetweenTheRoundsOfAReadAreLocked) {
+  receive(session_, line("MGET a b"));
+  ASSERT_EQ(asked(), 2U);
+  service().answer(0);
+  service().answer_value(1, "new");
+  ASSERT_EQ(asked(), 4U);
+  service().answer_value(2, "");
+  service().answer_value(3, "");
+  EXPECT_EQ(sent(session_), "");
+  ASSERT_EQ(asked(), 5U);
+  EXPECT_EQ(service().asked()[4].operation.modification, Modification::kProcedure);
+}
+
+TEST_F(PipeliningTest, AFailedWriteStopsTheQueuedCommandsButNoLaterOnes) {
+  receive(session_, line("SET a 1") + line("PUBLISH news 1") + line("SET b 1"));
+  ASSERT_EQ(asked(), 1U);
+  service().answer(0, failure(OutcomeCode::kNoQuorumWrite, 2, 1));
+  resume();
+  EXPECT_THAT(sent(session_),
+              testing::MatchesRegex("-NOQUORUM [^\r]+\r\n(-NOREPLICAS [^\r]+\r\n){2}"));
+  EXPECT_THAT(service().spread_messages(), IsEmpty());
+  receive(session_, line("SET b 2"));
+  ASSERT_EQ(asked(), 2U);
+  EXPECT_FALSE(service().asked()[1].operation.pipeline.status->has_failed());
 }
 
 TEST_F(PipeliningTest, GlobalCommandsWaitForEarlierOnes) {
@@ -293,6 +330,13 @@ TEST_F(PipeliningTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
     }
     ASSERT_LT(answered, asked());
     service().answer_value(answered, std::to_string(answered));
+  }
+  for (size_t checked = 0; checked < keys; ++checked) {
+    if (checked != 0 && checked % kPartsMax == 0) {
+      session_.hub().begin_iteration();
+    }
+    ASSERT_LT(keys + checked, asked());
+    service().answer_value(keys + checked, "");
   }
   resume();
   EXPECT_TRUE(session_.wants_read());
@@ -376,6 +420,7 @@ std::string pipeline_of(size_t count, const std::string& request) {
 }
 
 TEST_F(PipeliningTest, LargeRepliesReduceConcurrency) {
+  relax_order();
   std::string pipeline = pipeline_of(100, "GET ");
   feed(session_, &pipeline);
   EXPECT_EQ(asked(), worker_.settings().long_replies_first);
@@ -400,6 +445,7 @@ TEST_F(PipeliningTest, LargeRepliesReduceConcurrency) {
 }
 
 TEST_F(PipeliningTest, SmallRepliesRaiseConcurrency) {
+  relax_order();
   std::string pipeline = pipeline_of(300, "GET ");
   feed(session_, &pipeline);
   for (size_t answered = 0; answered < 150; ++answered) {
@@ -459,6 +505,7 @@ TEST_F(PipeliningTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
 }
 
 TEST_F(PipeliningTest, AnswersToAClosedSessionAreDropped) {
+  worker_.settings().sloppy_quorum = SloppyQuorum::kYes;  // A strict EXISTS would run alone.
   receive(session_, line("GET a") + line("GET b") + line("EXISTS c d"));
   const SessionId old_id = session_.id();
   worker_.hub().close(old_id);

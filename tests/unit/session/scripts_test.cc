@@ -129,6 +129,7 @@ TEST_F(ScriptsTest, ASloppyTransactionIsRefusedAsAWholeIfAKeyCannotBeServed) {
 }
 
 TEST_F(ScriptsTest, ProceduresOverlapIfTheyAreDisjointOrHaveTheSameHome) {
+  worker_.settings().strict_pipeline_order = false;
   const std::tuple<const char*, const char*, size_t> cases[] = {
       {"RENAME a b", "RENAME c d", 2}, {"RENAME a b", "RENAME a b", 2}, {"RENAME a b", "GET c", 2},
       {"RENAME a b", "RENAME b a", 1}, {"RENAME a b", "RENAME c b", 1}, {"RENAME a b", "GET b", 1},

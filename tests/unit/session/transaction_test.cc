@@ -62,7 +62,11 @@ TEST_F(TransactionTest, AStrictPipelineAcrossGroupsWaitsForATransactionAndIsGath
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 2") + line("EXEC") +
                         "SET a 1\r\nSET b 1\r\nSET a 2\r\nSET b 2\r\n");
   ASSERT_EQ(asked(), 1U);
-  answer(0);
+  worker_.service().serve(0);
+  do {
+    worker_.hub().begin_iteration();
+    worker_.hub().resume();
+  } while (worker_.hub().any_yields());
   ASSERT_EQ(asked(), 2U) << "The four SETs are sent as one transaction.";
   EXPECT_EQ(worker_.service().asked().back().operation.modification, Modification::kProcedure);
 }
