@@ -259,6 +259,16 @@ class SharedBufferTest(unittest.TestCase):
             self.assertTrue(pipeline.execute() == [True, len(large), True, True, b"last",
                                                    len(large), len(large) + 4, b"last"], number)
 
+    def test_a_string_edit_that_is_copied_in_the_background_keeps_its_place(self):
+        self.start(3)
+        large = b"x" * (4 << 20)
+        for number, client in enumerate(self.clients):
+            key = f"k{number}"
+            pipeline = client.pipeline(transaction=False)
+            pipeline.set(key, "a").append(key, large).append(key, "z")
+            pipeline.setrange(key, 0, large).setrange(key, 0, "b").getrange(key, 0, 1).getrange(key, -2, -1)
+            self.assertEqual(pipeline.execute(), [True, len(large) + 1, *[len(large) + 2] * 3, b"bx", b"xz"])
+
     def test_a_large_name_is_free_again_after_each_command(self):
         self.start(3)
         key, client = self.value(0)[:200_000], self.clients[0]
