@@ -65,8 +65,9 @@ TEST_F(ErrorsTest, QuorumErrorsSayHowManyOfWhichWereNeededAndSeen) {
 
 TEST_F(ErrorsTest, EveryCodeHasAnErrorOfOneLineWithAPrefix) {
   for (int code = 1; code <= static_cast<int>(OutcomeCode::kConflict); ++code) {
-    if (code == static_cast<int>(OutcomeCode::kNotAReplica) + 1) {
-      continue;  // This number is unassigned.
+    if (code == static_cast<int>(OutcomeCode::kNotAReplica) + 1 ||
+        code == static_cast<int>(OutcomeCode::kTooLong) + 1) {
+      continue;  // These numbers are unassigned.
     }
     const std::string text =
         session::outcome_error(failure(static_cast<OutcomeCode>(code), 3, 1), true, 1000);
