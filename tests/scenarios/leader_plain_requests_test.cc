@@ -269,7 +269,10 @@ TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
 }
 
 TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
-  const ClientToken token = increment_without_commit();
+  run(2, put("1", kOther));  // A leader that expects no DPUT would execute the INCR again.
+  delay(carries_entries);
+  const ClientToken token = submit(1, increment());
+  pass_ms(5);
   const Operation versioned = put("concurrent");
   submit(1, versioned);
   heal();

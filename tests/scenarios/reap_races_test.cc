@@ -267,7 +267,8 @@ TEST(ReapRaces, FarFutureRoundErasesNoReplica) {
 
 /// Restores nodes 2 and 3 from backups that predate a round. They acknowledge a write to `fresh`
 /// while node 1 is unreachable, and then the network heals.
-void write_at_restored_replicas(World& world, const KeyRef& fresh, uint64_t hint_bytes_max) {
+void write_at_restored_replicas(World& world, const KeyRef& fresh, OpKind kind,
+                                uint64_t hint_bytes_max) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);
@@ -285,7 +286,7 @@ void write_at_restored_replicas(World& world, const KeyRef& fresh, uint64_t hint
   }
   world.now.cluster_ms += 1000;  // The write must be later than the round.
   Operation write = set_of(fresh, "acknowledged");
-  write.kind = OpKind::kPut;
+  write.kind = kind;
   world.peer(2).shard().submit(1, write, world.now);
   world.settle();
   ASSERT_EQ(world.peer(2).outcomes.at(1).code, OutcomeCode::kOk);
@@ -299,17 +300,19 @@ void write_at_restored_replicas(World& world, const KeyRef& fresh, uint64_t hint
 
 // The restored replicas are erased, but the new write survives.
 TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
-  World world(25, 3);
-  const KeyRef fresh = world.key(2);
-  write_at_restored_replicas(world, fresh, /*hint_bytes_max=*/0);
-  world.pass_ms(5000);  // The replicas bootstrap and rebuild their trees.
-  exchange(world);
-  world.pass_ms(5000);
-  exchange(world);
-  for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_FALSE(held(world.peer(id), fresh).siblings.empty()) << "lost at node " << id;
-    EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty())
-        << "the key reappeared at node " << id;
+  for (const OpKind kind : {OpKind::kSet, OpKind::kPut}) {
+    World world(25, 3);
+    const KeyRef fresh = world.key(2);
+    write_at_restored_replicas(world, fresh, kind, /*hint_bytes_max=*/0);
+    world.pass_ms(5000);  // The replicas bootstrap and rebuild their trees.
+    exchange(world);
+    world.pass_ms(5000);
+    exchange(world);
+    for (NodeId id = 1; id <= 3; ++id) {
+      EXPECT_FALSE(held(world.peer(id), fresh).siblings.empty()) << "lost at node " << id;
+      EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty())
+          << "the key reappeared at node " << id;
+    }
   }
 }
 
@@ -317,7 +320,7 @@ TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
 TEST(ReapRaces, NewHintOfARestoredReplicaIsDelivered) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
-  write_at_restored_replicas(world, fresh, core::ShardConfig{}.hint_bytes_max);
+  write_at_restored_replicas(world, fresh, OpKind::kPut, core::ShardConfig{}.hint_bytes_max);
   world.pass_ms(1000);
   EXPECT_FALSE(held(world.peer(1), fresh).siblings.empty());
   EXPECT_EQ(world.peer(2).shard().hints().pending_count(), 0U);
