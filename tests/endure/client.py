@@ -67,6 +67,11 @@ class Client:
                 except Failed:
                     continue
 
+    def close(self):
+        if self._writer is not None:
+            self._listener.cancel()
+            self._writer.close()
+
     async def _exchange(self, commands):
         async with self._dialling:
             if self._writer is None:

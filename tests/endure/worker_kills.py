@@ -50,12 +50,12 @@ async def work(client: Client, prefix: str, command: str, done: list[str]) -> No
 async def kill_once(cluster: Cluster, number: int, workers: int, rate: float) -> dict[str, int]:
     """Returns how many jobs each command has lost."""
     victim, other = (cluster.nodes[(number + offset) % len(cluster.nodes)] for offset in (0, 1))
-    client, prefix = connect(other), f"kill:{number}"
+    client, producer, prefix = connect(other), connect(other), f"kill:{number}"
     pushed: dict[str, set[str]] = {command: set() for command in COMMANDS}
     done: list[str] = []
     await client.ask("XGROUP", "CREATE", f"{prefix}:XREADGROUP", "workers", 0, "MKSTREAM")
     working = asyncio.gather(*(work(connect(victim), prefix, command, done) for command in COMMANDS for _ in range(workers)))
-    producing = asyncio.create_task(produce(connect(other), prefix, rate, pushed))
+    producing = asyncio.create_task(produce(producer, prefix, rate, pushed))
     await asyncio.sleep(random.uniform(0.5, 1.5))
     await asyncio.to_thread(victim.kill)
     await asyncio.gather(working, asyncio.sleep(0.5))
@@ -72,6 +72,8 @@ async def kill_once(cluster: Cluster, number: int, workers: int, rate: float) ->
     await client.insist(*read, ">")
     found = {"BRPOP": done + await listed("BRPOP"), "BLMOVE": await listed("BLMOVE", "BLMOVE:working"),
              "XREADGROUP": [fields[1] for _, fields in (await client.insist(*read, 0))[0][1]]}
+    client.close()
+    producer.close()
     if any(len(jobs) != len(set(jobs)) for jobs in found.values()):
         sys.exit(f"A job was delivered twice: {found}")
     lost = {command: len(pushed[command].difference(found[command])) for command in COMMANDS}
