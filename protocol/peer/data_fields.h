@@ -124,14 +124,14 @@ void fields(auto& io, Of<Fetch> auto& message) {
   io(message.id);
   io.varint(message.epoch);
   io.flags(message.full_state, message.from_hints, message.unless_large, message.is_leaderless,
-           message.is_local);
+           message.is_local, message.only_syncs);
   io(message.key);
 }
 
 void fields(auto& io, Of<FetchReply> auto& message) {
   io(message.id, message.rounds);
   io.choice(message.status, FetchStatus::kNoHint);
-  io.flags(message.has_record, message.is_undecided, message.has_hints);
+  io.flags(message.has_record, message.is_undecided, message.has_hints, message.is_for_sync);
   io(message.digest);
   if (message.has_record) {
     io.rest(message.record);

@@ -93,6 +93,7 @@ namespace {
 
 constexpr std::string_view kClusterMagic = "KINDREDC";
 constexpr uint16_t kClusterFormat = 8;
+constexpr membership::ProtocolVersion kProtocolOfKindred10 = 9;
 
 }  // namespace
 
@@ -119,6 +120,10 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
                                    : convert_cluster(format, io.stream.rest(), cluster);
   }
   codec::cluster_fields(io, *cluster);
+  // All nodes of 1.0 stop for the upgrade, so each can raise the version without the others.
+  if (cluster->protocol_version == kProtocolOfKindred10) {
+    cluster->protocol_version = membership::kSupportedProtocols.oldest;
+  }
   return io.stream.complete() ? ClusterBytes::kValid : ClusterBytes::kDamaged;
 }
 

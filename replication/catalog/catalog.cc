@@ -78,6 +78,8 @@ bool would_change(const CatalogUpdate& missing, const CatalogUpdate& other) {
   return !missing.entries.empty() || missing.flushed > other.flushed;
 }
 
+}  // namespace
+
 CatalogInventory inventory_of(const Catalog& catalog, CatalogKind kind, bool is_reply) {
   CatalogInventory inventory{is_reply, catalog.free_bytes(kind), catalog.section(kind).contents};
   for (auto& [name, entry] : inventory.listed.entries) {
@@ -85,8 +87,6 @@ CatalogInventory inventory_of(const Catalog& catalog, CatalogKind kind, bool is_
   }
   return inventory;
 }
-
-}  // namespace
 
 const LibraryTable::Function* LibraryTable::find(std::string_view name) const {
   const auto found = functions.find(function_key(name));

@@ -114,6 +114,10 @@ class Catalog {
 /// Returns a hash that is equal on two nodes if neither has anything to send to the other.
 [[nodiscard]] CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind);
 
+/// Lists the entries of a section without their source code.
+[[nodiscard]] CatalogInventory inventory_of(const Catalog& catalog, CatalogKind kind,
+                                            bool is_reply);
+
 /// Returns whether the catalog has all the changes in `listed`, or later ones.
 [[nodiscard]] bool has_changes(const Catalog& catalog, const CatalogUpdate& listed);
 

@@ -27,7 +27,7 @@ class Coordinator {
     parts_.writes.on_ack(from, ack, now);
   }
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
-    if (!parts_.waits.on_reply(from, reply)) {
+    if (!parts_.waits.on_reply(from, reply, now)) {
       parts_.reads.on_reply(from, reply, now);
     }
   }

@@ -129,6 +129,9 @@ bool TreeKeeper::find_tree_to_rebuild() {
       abandon_scan();
     }
     if (replica.is_counted) {
+      if (replica.must_recount) {
+        core_.replicas.recount(static_cast<uint16_t>(p));
+      }
       replica.tree.begin_build(level_max);
     } else {
       // The writes so far need not have been tracked, because the count starts only now.

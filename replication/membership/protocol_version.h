@@ -9,15 +9,15 @@ namespace kindred::membership {
 using ProtocolVersion = uint16_t;
 
 /// No release that sends a lower version in its frame headers can share a cluster with this one.
-inline constexpr ProtocolVersion kFirstProtocolVersion = 9;
+inline constexpr ProtocolVersion kFirstProtocolVersion = 10;
 
 /// An inclusive range of protocol versions. The defaults are the versions that this build supports.
 struct ProtocolRange {
   ProtocolVersion oldest = kFirstProtocolVersion;
-  ProtocolVersion newest = 9;
+  ProtocolVersion newest = 10;
 
   bool contains(ProtocolVersion version) const { return oldest <= version && version <= newest; }
-  /// Returns "version 9" or "versions 9 to 10".
+  /// Returns "version 10" or "versions 10 to 11".
   std::string text() const {
     return oldest == newest
                ? "version " + std::to_string(oldest)

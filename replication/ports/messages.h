@@ -125,6 +125,9 @@ struct Fetch {
   /// If true, the receiver reads the hints (writes held for unreachable replicas) that it has for
   /// the key.
   bool from_hints = false;
+  /// If true, the receiver reads nothing. It replies when its earlier writes to the key's partition
+  /// are as durable as it is configured to make them.
+  bool only_syncs = false;
   /// If true, the receiver may send kRecordOmitted instead of a large collection's full state.
   bool unless_large = false;
   /// The receiver sets this locally if it stops waiting for a pending log entry on the key, and
@@ -162,6 +165,7 @@ struct FetchReply {
   Digest digest = 0;
   /// The encoded state if `has_record` is set. It is empty for a key that was never written.
   std::string_view record = {};
+  bool is_for_sync = false;  // True in the reply to Fetch::only_syncs.
 
   bool has_no_hints() const {
     return !has_hints && (status == FetchStatus::kOk || status == FetchStatus::kNoHint);

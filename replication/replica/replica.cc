@@ -7,6 +7,7 @@
 
 #include "replication/base/assert.h"
 #include "replication/core/local_reads.h"
+#include "replication/core/store/store_barrier.h"
 #include "replication/replica/key_sync.h"
 
 namespace kindred::replica {
@@ -499,6 +500,15 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now now) {
   }
   if (message.from_hints) {
     return fetch_from_hints(from, message);
+  }
+  if (message.only_syncs) {
+    const auto reply = [this, from, id = message.id](bool ok, Now) {
+      const FetchStatus status = ok ? FetchStatus::kOk : FetchStatus::kFailed;
+      core_.ports.send(from, FetchReply{.id = id, .status = status, .is_for_sync = true});
+    };
+    return agreement(from, message.key.partition, message.epoch) == Agreement::kSame
+               ? core::after_earlier_stores(core_, message.key.partition, now, reply)
+               : reply(false, now);
   }
   // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
   // only the stored state, and a leader already has the entries. A local read normally does not,

@@ -57,8 +57,8 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
                     any_changed;
       if (flushed) {
         core_.replicas.at(partition).tree.reset();
-        // Rebuild the tree from the records that are newer than the flush.
-        core_.replicas.invalidate_tree(partition);
+        // The sweep rebuilds the tree from the records that are newer than the flush.
+        core_.replicas.at(partition).tree.invalidate();
       }
     }
   }
@@ -93,14 +93,55 @@ void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster
   round_lookup_.request_unknown(now);
 }
 
-std::vector<uint8_t> Shard::scan_quorums(DatabaseId database) const {
+std::vector<coordinator::ScanQuorum> Shard::scan_quorums(DatabaseId database) const {
   const std::string within = full_pattern(database, "*");
-  std::vector<uint8_t> needed(core_.replicas.size());
-  for (size_t partition = 0; partition < needed.size(); ++partition) {
-    needed[partition] =
-        coordinator::scan_quorum(core_.topology, static_cast<uint16_t>(partition), within).needed;
+  std::vector<coordinator::ScanQuorum> quorums(core_.replicas.size());
+  for (size_t partition = 0; partition < quorums.size(); ++partition) {
+    quorums[partition] =
+        coordinator::scan_quorum(core_.topology, static_cast<uint16_t>(partition), within);
   }
-  return needed;
+  return quorums;
+}
+
+// All replicas are counted at one moment, so that a command on several of them counts as a whole.
+void Shard::count_keys(DatabaseId database, bool is_local, Now now, CountsDone done) {
+  struct Progress {
+    CountsDone done;
+    size_t waits = 1;
+    std::vector<uint16_t> decided = {};
+  };
+  const auto progress = std::make_shared<Progress>(Progress{std::move(done)});
+  const auto end_wait = [this, database, progress](Now later) {
+    if (--progress->waits != 0) {
+      return;
+    }
+    std::vector<core::ReplicaCount> counts;
+    for (const uint16_t partition : progress->decided) {
+      if (auto count = core_.replicas.count_live_keys(database, partition, later.cluster_ms)) {
+        counts.push_back(std::move(*count));
+      }
+    }
+    progress->done(std::move(counts));
+  };
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    if (!core_.topology.is_mine(partition) || !core_.replicas.serves(partition)) {
+      continue;
+    }
+    const auto entries = leadership_.pending(partition);
+    if (!entries || is_local) {
+      progress->decided.push_back(partition);
+      continue;
+    }
+    ++progress->waits;
+    leadership_.wait(entries, [this, partition, progress, end_wait](bool is_decided, Now later) {
+      if (is_decided && core_.storage.accepts_writes()) {
+        progress->decided.push_back(partition);
+      }
+      end_wait(later);
+    });
+  }
+  end_wait(now);
 }
 
 /// Creates the replicas of newly split partitions, and schedules recounting the keys of both the

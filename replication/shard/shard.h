@@ -324,7 +324,11 @@ class Shard {
   uint64_t live_bytes(Now now) { return core_.replicas.live_data(now.cluster_ms).bytes; }
   core::LocalReplicas& replicas() { return core_.replicas; }
   /// Returns, for each partition, how many replicas a scan of the whole database must read.
-  std::vector<uint8_t> scan_quorums(DatabaseId database) const;
+  std::vector<coordinator::ScanQuorum> scan_quorums(DatabaseId database) const;
+  using CountsDone = std::function<void(std::vector<core::ReplicaCount>)>;
+  /// Counts a database's live keys in each replica that can tell. Like a scan, it first waits for
+  /// the log entries that may have been acknowledged, unless it `is_local`.
+  void count_keys(DatabaseId database, bool is_local, Now now, CountsDone done);
   const core::HintTracker& hints() const { return core_.hints; }
   /// Returns what each remote site has not acknowledged of this shard's writes.
   core::SiteBacklogs site_backlogs() const;

@@ -164,7 +164,7 @@ Result<> BackupCoordinator::check_progress(NodeId node, const Progress& progress
     return make_error("it stopped answering; check RING STATUS and retry");
   }
   const uint64_t waited_ms = now_ms - step_began_ms_;
-  if ((step_ == Step::kPause || step_ == Step::kSettle) && waited_ms > plan_.lease_ms) {
+  if (step_ >= Step::kHold && step_ <= Step::kSettle && waited_ms > plan_.lease_ms) {
     return make_error("its running scripts and transactions did not finish in " +
                       std::to_string(plan_.lease_ms) +
                       " ms; retry, or raise request-timeout-ms to wait longer");
@@ -282,7 +282,7 @@ void BackupParticipant::tick(uint64_t now_ms) {
   }
   const bool is_done = result_.status == StepResult::Status::kDone;
   if (now_ms > heard_ms_ + plan_.silence_ms_max(step_) ||
-      (step_ >= Step::kPause && step_ <= Step::kResume && !surveys_.is_live(coordinator_))) {
+      (step_ >= Step::kHold && step_ <= Step::kResume && !surveys_.is_live(coordinator_))) {
     // A stored part must stay, because other nodes may have been told that the backup is complete.
     give_up("it lost contact with the node that began the backup; check RING STATUS and retry",
             /*keeps_part=*/step_ == Step::kStore && is_done);

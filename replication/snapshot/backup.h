@@ -24,6 +24,7 @@ namespace kindred::snapshot {
 /// The steps of a backup, in order. No node begins a step until all have finished the previous one.
 enum class Step : uint8_t {
   kPrepare,  // Check that the node can store the backup.
+  kHold,     // Delay clients' commands that may write key by key, and wait for the running ones.
   kPause,    // Delay new transactions, and wait for the running ones.
   kSettle,   // Wait until the writes that are now in the partition logs have been applied.
   kCapture,  // Fix the contents of the checkpoint.
@@ -54,7 +55,7 @@ struct Plan {
   /// Returns how long either side waits for a message from the other during `step`.
   uint64_t silence_ms_max(Step step) const {
     constexpr uint64_t kExtraMsWithoutPause = 10'000;
-    return lease_ms + (step >= Step::kPause && step <= Step::kResume ? 0 : kExtraMsWithoutPause);
+    return lease_ms + (step >= Step::kHold && step <= Step::kResume ? 0 : kExtraMsWithoutPause);
   }
 
   static void fields(auto& io, auto& self) {

@@ -12,7 +12,7 @@ enum class Topic : uint8_t {
   kHistory,     // RING HISTORY
   kSlowLog,     // RING SLOWLOG
   kLoad,        // RING HOTKEYS, RING HOTPARTITIONS and RING BIGKEYS
-  kLibraries,   // The confirmation of FUNCTION LOAD, RESTORE, DELETE and FLUSH
+  kLibraries,   // The steps that keep the function libraries consistent, and SCRIPT FLUSH
   kKeyCount,    // DBSIZE
   kHealth,      // RING CANSTOP, RING DRAIN and readiness
   kBackupStep,  // RING BACKUP

@@ -114,7 +114,7 @@ void Exchange::advance() {
   const bool is_fruitless =
       !is_handoff() && result_.keys_compared > 0 && result_.keys_repaired == 0;
   if (is_fruitless && core_.replicas.at(partition_).tree.note_fruitless_exchange()) {
-    core_.replicas.may_need_tree_rebuild = true;
+    core_.replicas.invalidate_tree(partition_);
   }
   finish(/*ok=*/true);
 }

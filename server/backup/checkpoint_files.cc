@@ -1,6 +1,7 @@
 #include "server/backup/checkpoint_files.h"
 
 #include <filesystem>
+#include <sstream>
 #include <string_view>
 #include <utility>
 
@@ -8,12 +9,32 @@
 #include "plugins/api/registry.h"
 #include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/conversion.h"
+#include "protocol/record/hash.h"
 #include "protocol/scripts/catalog_bytes.h"
 
 namespace kindred::backup {
 namespace {
 
 constexpr std::string_view kMarkerHeader = "kindred-backup 1\nengine ";
+
+/// Returns the total size of the files in a directory tree, without those that cannot be read.
+uint64_t bytes_in(const storage::Path& directory) {
+  uint64_t bytes = 0;
+  std::error_code failure;
+  for (std::filesystem::recursive_directory_iterator entry(directory, failure), end; entry != end;
+       entry.increment(failure)) {
+    const uint64_t size = entry->file_size(failure);
+    bytes += failure ? 0 : size;
+  }
+  return bytes;
+}
+
+/// Returns the contents of kMarkerFile, which end with their checksum.
+std::string marker_of(const std::string& engine, uint64_t time_ms, uint64_t bytes) {
+  const std::string text = std::string(kMarkerHeader) + engine + "\ntime " +
+                           std::to_string(time_ms) + "\nbytes " + std::to_string(bytes) + "\n";
+  return text + "checksum " + std::to_string(record::hash64(text)) + "\n";
+}
 
 Result<> fill_checkpoint(const storage::Path& directory, plugins::Engine& engine,
                          const CheckpointFiles& files, const std::function<void()>& captured) {
@@ -27,8 +48,9 @@ Result<> fill_checkpoint(const storage::Path& directory, plugins::Engine& engine
   KINDRED_TRY(storage::replace_file(directory / kNodeRecordFile, files.node_record));
   KINDRED_TRY(storage::replace_file(directory / kLibrariesFile, files.libraries));
   KINDRED_TRY(storage::replace_file(directory / kScriptsFile, files.scripts));
+  const uint64_t bytes = bytes_in(engine_directory(directory, files.engine));
   return storage::replace_file(directory / kMarkerFile,
-                               std::string(kMarkerHeader) + files.engine + "\n");
+                               marker_of(files.engine, files.time_ms, bytes));
 }
 
 /// Gives a finished checkpoint its name. That must be durable before older checkpoints are removed.
@@ -83,7 +105,16 @@ Result<CheckpointMetadata> read_checkpoint(const std::string& directory) {
   CheckpointMetadata metadata;
   const std::string marker = contents_of(kMarkerFile);
   if (marker.starts_with(kMarkerHeader) && marker.ends_with('\n')) {
-    metadata.engine = marker.substr(kMarkerHeader.size(), marker.size() - kMarkerHeader.size() - 1);
+    std::string label;
+    uint64_t bytes = 0;
+    std::istringstream(marker.substr(kMarkerHeader.size())) >> metadata.engine >> label >>
+        metadata.time_ms >> label >> bytes;
+    // Kindred 0.10 and 1.0 wrote only the engine.
+    if (marker != std::string(kMarkerHeader) + metadata.engine + "\n" &&
+        marker != marker_of(metadata.engine, metadata.time_ms, bytes)) {
+      return damaged(kMarkerFile);
+    }
+    metadata.is_truncated = bytes_in(engine_directory(directory, metadata.engine)) < bytes;
   }
   plugins::Identity identity;
   if (!plugins::is_plugin_name(metadata.engine) ||

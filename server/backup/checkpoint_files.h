@@ -30,6 +30,7 @@ struct CheckpointFiles {
   std::string node_record;
   std::string libraries;
   std::string scripts;
+  uint64_t time_ms = 0;  // The cluster time at which the checkpoint was asked for.
 };
 
 /// Atomically and durably creates the directory `target` with a checkpoint. If only the last sync
@@ -45,6 +46,10 @@ struct CheckpointMetadata {
   std::string engine;
   membership::NodeRecord record;  // It has a valid cluster configuration that lists the node.
   std::vector<catalog::CatalogUpdate> catalog;  // The scripts and function libraries.
+  uint64_t time_ms = 0;  // See CheckpointFiles. It is 0 in the checkpoints of 0.10 and 1.0.
+  /// True if the engine's files are shorter than they were written, which an engine can take for a
+  /// crash.
+  bool is_truncated = false;
 };
 
 Result<CheckpointMetadata> read_checkpoint(const std::string& directory);

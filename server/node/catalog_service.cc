@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 
 #include "protocol/scripts/catalog_bytes.h"
 #include "server/io/loop.h"
@@ -15,6 +16,43 @@ namespace {
 /// largest change, and to find out that a silent member is down.
 constexpr uint64_t kConfirmationTimeoutUs = 30'000'000;
 constexpr uint64_t kCompareUs = 1'000'000;
+/// How soon a node asks again for a lock that is taken, or for a list of libraries that it lacked.
+constexpr uint64_t kAskAgainUs = 20'000;
+
+/// A request on the topic kLibraries.
+struct CatalogRequest {
+  enum class Action : uint8_t {
+    kList,     // The answer lists the libraries.
+    kLock,     // The same, once the member has granted its lock to the change.
+    kConfirm,  // The member answers once it has the `wanted` entries, and has tried to save them.
+    kUnlock,
+  };
+  Action action = Action::kList;
+  uint64_t change = 0;
+  catalog::CatalogInventory wanted = {};
+
+  static void fields(auto& io, auto& self) {
+    io.choice(self.action, Action::kUnlock);
+    io(self.change, self.wanted);
+  }
+};
+
+struct CatalogAnswer {
+  uint64_t grant = 0;  // Identifies the lock that the change holds at the member, or is 0.
+  bool is_saved = false;
+  catalog::CatalogInventory libraries = {};
+
+  static void fields(auto& io, auto& self) { io(self.grant, self.is_saved, self.libraries); }
+};
+
+CatalogAnswer answer_of(std::string_view bytes) {
+  return codec::decode<CatalogAnswer>(bytes).value_or(CatalogAnswer{});
+}
+
+size_t count_saved(const survey::Answers& answers) {
+  return static_cast<size_t>(std::ranges::count_if(
+      answers, [](const auto& answer) { return answer_of(answer.second).is_saved; }));
+}
 
 const char* catalog_file(catalog::CatalogKind kind) {
   return kind == catalog::CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
@@ -37,10 +75,8 @@ CatalogService::CatalogService(const NodeDirectory& directory, survey::Surveys& 
   surveys.serve(survey::Topic::kCatalog, [this](NodeId from, const auto& request, const auto&) {
     this->receive(from, request);
   });
-  surveys.serve(survey::Topic::kLibraries,
-                [this](NodeId, const auto& request, const auto& respond) {
-                  this->confirm_libraries(request, respond);
-                });
+  surveys.serve(survey::Topic::kLibraries, std::bind_front(&CatalogService::answer, this));
+  store_->lease().require_renewals();
 }
 
 void CatalogService::load() {
@@ -105,51 +141,209 @@ void CatalogService::replicate(const catalog::CatalogUpdate& update) {
   save(update.kind);
 }
 
-void CatalogService::replicate_libraries(const catalog::CatalogUpdate& update, Done done) {
-  replicate(update);
-  // A command that repeats another node's change has no entries, but must wait for that change.
-  catalog::CatalogInventory wanted{.listed = update};
-  if (update.entries.empty()) {
-    wanted.listed = store_->with_lock(
-        [&](const catalog::Catalog& catalog) { return catalog.section(update.kind).contents; });
-  }
-  for (auto& [name, entry] : wanted.listed.entries) {
-    entry.source = nullptr;
-  }
-  surveys_.ask(
-      {.topic = survey::Topic::kLibraries,
-       .body = codec::encode(wanted),
-       .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
-      [this, reply = std::move(done)](const survey::Answers& answers, uint64_t /*now_us*/) {
-        reply(check_confirmations(answers));
-      });
+catalog::CatalogInventory CatalogService::inventory(catalog::CatalogKind kind) const {
+  return store_->with_lock([kind](const catalog::Catalog& catalog) {
+    return catalog::inventory_of(catalog, kind, /*is_reply=*/false);
+  });
 }
 
-void CatalogService::confirm_libraries(const survey::Request& request,
-                                       const survey::Respond& respond) {
-  const auto wanted = codec::decode<catalog::CatalogInventory>(request.body);
-  if (wanted && store_->with_lock([&wanted](const catalog::Catalog& catalog) {
-        return catalog::has_changes(catalog, wanted->listed);
-      })) {
-    save(catalog::CatalogKind::kLibraries,
-         [respond](bool is_saved) { respond(codec::encode(is_saved)); });
+bool CatalogService::has_changes(const catalog::CatalogInventory& listed) const {
+  return store_->with_lock([&listed](const catalog::Catalog& catalog) {
+    return catalog::has_changes(catalog, listed.listed);
+  });
+}
+
+/// Returns whether this node has all that the answer lists, and otherwise begins to fetch it.
+bool CatalogService::has_libraries_of(NodeId member, std::string_view answer) {
+  const auto decoded = codec::decode<CatalogAnswer>(answer);
+  if (decoded && has_changes(decoded->libraries)) {
+    return true;
+  }
+  compare_with(member);
+  return false;
+}
+
+void CatalogService::check_libraries(uint64_t timeout_us, const std::function<void()>& done) {
+  struct Check {
+    uint64_t survey_id = 0;
+    std::set<NodeId> included;
+  };
+  const auto check = std::make_shared<Check>();
+  const uint64_t asked_us = io::Loop::mono_us();
+  const auto take = [=, this](NodeId from, std::string_view answer, uint64_t /*now_us*/) {
+    if (!has_libraries_of(from, answer)) {
+      return false;
+    }
+    // Half of the members include one of every majority.
+    check->included.insert(from);
+    if (2 * check->included.size() >= members()) {
+      surveys_.cancel(check->survey_id);
+      store_->lease().renew(asked_us);
+      done();
+    }
+    return true;
+  };
+  check->survey_id = surveys_.ask({.topic = survey::Topic::kLibraries,
+                                   .body = codec::encode(CatalogRequest{}),
+                                   .deadline_us = asked_us + timeout_us,
+                                   .repeat_us = kAskAgainUs,
+                                   .backs_off = true,
+                                   .on_answer = take},
+                                  [this, done](const survey::Answers&, uint64_t) {
+                                    store_->lease().fail(io::Loop::mono_us());
+                                    done();
+                                  });
+}
+
+void CatalogService::change_libraries(Change change, Done done) {
+  changes_.push_back({std::move(change), std::move(done), io::random_number(),
+                      io::Loop::mono_us() + kConfirmationTimeoutUs});
+  if (changes_.size() == 1) {
+    lock_next(0);
   }
 }
 
-/// Each answer says whether that member has saved the change.
-Result<> CatalogService::check_confirmations(const survey::Answers& answers) const {
-  const size_t members = surveys_.peers().size() + 1;
-  const auto saved = static_cast<size_t>(std::ranges::count_if(answers, [](const auto& answer) {
-    return codec::decode<bool>(answer.second).value_or(false);
-  }));
-  const auto has_answered = [&](NodeId peer) { return answers.contains(peer); };
-  if (saved > members / 2 && std::ranges::all_of(surveys_.live_peers(), has_answered)) {
-    return {};
+/// Takes the members' locks in the order of their ids, so that two changes cannot deadlock.
+void CatalogService::lock_next(NodeId after) {
+  std::set<NodeId> live(surveys_.live_peers().begin(), surveys_.live_peers().end());
+  live.insert(surveys_.self());
+  const auto next = live.upper_bound(after);
+  if (next == live.end()) {
+    return apply_locked();
   }
-  return make_error(
-      "NOQUORUM all live members must apply a change of the libraries, and a majority of the " +
-      std::to_string(members) + " members must save it, saved=" + std::to_string(saved) +
-      ", it may still take effect; check RING MEMBERS and the nodes' logs");
+  const PendingChange& change = changes_.front();
+  const auto take = [this](NodeId from, std::string_view answer, uint64_t /*now_us*/) {
+    return has_libraries_of(from, answer);
+  };
+  const auto go_on = [this, member = *next](const survey::Answers& answers, uint64_t now_us) {
+    if (!answers.empty()) {
+      changes_.front().grants[member] = answer_of(answers.begin()->second).grant;
+    } else if (now_us >= changes_.front().deadline_us) {
+      return end_change(make_error(
+          "TRYAGAIN another change of the libraries, or a slow member, took too long; nothing was "
+          "applied"));
+    }
+    lock_next(member);
+  };
+  surveys_.ask({.topic = survey::Topic::kLibraries,
+                .body = codec::encode(CatalogRequest{CatalogRequest::Action::kLock, change.id}),
+                .nodes = {*next},
+                .deadline_us = change.deadline_us,
+                .repeat_us = kAskAgainUs,
+                .on_answer = take},
+               go_on);
+}
+
+void CatalogService::apply_locked() {
+  const PendingChange& change = changes_.front();
+  if (change.grants.size() <= members() / 2) {
+    return end_change(make_error("NOMAJORITY a change of the libraries needs a majority of the " +
+                                 std::to_string(members()) +
+                                 " members, up=" + std::to_string(change.grants.size()) +
+                                 ", nothing was applied; check RING MEMBERS"));
+  }
+  const Result<catalog::CatalogUpdate> update = store_->with_lock(change.apply);
+  if (!update) {
+    return end_change(make_error(update.error()));
+  }
+  replicate(*update);
+  const auto confirmed = [this](const survey::Answers& answers, uint64_t /*now_us*/) {
+    // A member that takes this node for dead gives its lock to another change.
+    const auto kept = std::ranges::count_if(changes_.front().grants, [&](const auto& granted) {
+      const auto found = answers.find(granted.first);
+      return found != answers.end() && answer_of(found->second).grant == granted.second;
+    });
+    const size_t saved = std::min(count_saved(answers), static_cast<size_t>(kept));
+    if (saved > members() / 2) {
+      return end_change({}, /*has_missed_members=*/answers.size() < members());
+    }
+    end_change(
+        make_error("NOQUORUM a majority of the " + std::to_string(members()) +
+                   " members must save a change of the libraries, saved=" + std::to_string(saved) +
+                   ", it may still take effect; check RING MEMBERS and the nodes' logs"));
+  };
+  // All libraries are confirmed, because the change may rely on an earlier one that was not.
+  const CatalogRequest request{CatalogRequest::Action::kConfirm, change.id,
+                               inventory(catalog::CatalogKind::kLibraries)};
+  surveys_.ask({.topic = survey::Topic::kLibraries,
+                .body = codec::encode(request),
+                .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
+               confirmed);
+}
+
+void CatalogService::end_change(const Result<>& result, bool has_missed_members) {
+  const PendingChange change = std::move(changes_.front());
+  changes_.pop_front();
+  surveys_.ask({.topic = survey::Topic::kLibraries,
+                .body = codec::encode(CatalogRequest{CatalogRequest::Action::kUnlock, change.id}),
+                .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
+               [](const survey::Answers&, uint64_t) {});
+  if (has_missed_members) {
+    // This question is never sent. Its deadline is the end of those members' leases.
+    surveys_.ask({.topic = survey::Topic::kLibraries,
+                  .deadline_us = io::Loop::mono_us() + scripting::LibraryLease::kCertainEndUs,
+                  .send_at_us = survey::kNever},
+                 [done = change.done](const survey::Answers&, uint64_t) { done({}); });
+  } else {
+    change.done(result);
+  }
+  if (!changes_.empty()) {
+    lock_next(0);
+  }
+}
+
+void CatalogService::confirm_script_flush(Done done) {
+  CatalogRequest request{CatalogRequest::Action::kConfirm};
+  request.wanted.listed.flushed = store_->with_lock([](const catalog::Catalog& catalog) {
+    return catalog.section(catalog::CatalogKind::kScripts).contents.flushed;
+  });
+  const auto confirmed = [this, reply = std::move(done)](const survey::Answers& answers, uint64_t) {
+    const size_t saved = count_saved(answers);
+    reply(saved == members()
+              ? Result<>()
+              : make_error("NOQUORUM only " + std::to_string(saved) + " of the " +
+                           std::to_string(members()) +
+                           " members have flushed their scripts, and the others will when they "
+                           "return; check RING MEMBERS"));
+  };
+  surveys_.ask({.topic = survey::Topic::kLibraries,
+                .body = codec::encode(request),
+                .deadline_us = io::Loop::mono_us() + kConfirmationTimeoutUs},
+               confirmed);
+}
+
+/// A holder that has gone silent loses the lock. Its change then fails, if it is still running.
+bool CatalogService::grant_lock(NodeId to, uint64_t change) {
+  const uint64_t now_us = io::Loop::mono_us();
+  if (lock_.grant == 0 || (lock_.holder == to && lock_.change != change) ||
+      !surveys_.is_live(lock_.holder) || now_us > lock_.granted_us + kConfirmationTimeoutUs) {
+    lock_ = {to, change, io::random_number() | 1, now_us};
+  }
+  return lock_.holder == to;
+}
+
+void CatalogService::answer(NodeId from, const survey::Request& request,
+                            const survey::Respond& respond) {
+  using Action = CatalogRequest::Action;
+  const auto asked = codec::decode<CatalogRequest>(request.body);
+  if (!asked || (asked->action == Action::kLock && !grant_lock(from, asked->change))) {
+    return;
+  }
+  CatalogAnswer answer{lock_.holder == from && lock_.change == asked->change ? lock_.grant : 0};
+  if (asked->action == Action::kConfirm) {
+    if (!has_changes(asked->wanted)) {
+      return compare_with(from);
+    }
+    return save(asked->wanted.listed.kind, [respond, grant = answer.grant](bool is_saved) {
+      respond(codec::encode(CatalogAnswer{grant, is_saved}));
+    });
+  }
+  if (asked->action != Action::kUnlock) {
+    answer.libraries = inventory(catalog::CatalogKind::kLibraries);
+  } else if (answer.grant != 0) {
+    lock_ = {};
+  }
+  respond(codec::encode(answer));
 }
 
 void CatalogService::compare_with(NodeId peer) {
@@ -160,6 +354,9 @@ void CatalogService::compare_with(NodeId peer) {
 
 void CatalogService::resync(NodeId peer) {
   sync_.forget_transfers(peer);
+  if (lock_.holder == peer) {
+    lock_ = {};  // It may have restarted.
+  }
   compare_with(peer);
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -22,6 +23,8 @@ namespace kindred::node {
 class CatalogService {
  public:
   using Done = std::function<void(const Result<>&)>;
+  /// See NodeService::LibraryChange.
+  using Change = std::function<Result<catalog::CatalogUpdate>(catalog::Catalog&)>;
 
   /// `on_script_flush` is called after a SCRIPT FLUSH from another node has been applied.
   CatalogService(const NodeDirectory& directory, survey::Surveys& surveys, TaskRunner& tasks,
@@ -35,9 +38,14 @@ class CatalogService {
 
   /// Sends a local change to the live peers and saves it.
   void replicate(const catalog::CatalogUpdate& update);
-  /// Replicates a change of the libraries. `done` receives an error reply unless every live member
-  /// has applied the change and a majority of the members has saved it.
-  void replicate_libraries(const catalog::CatalogUpdate& update, Done done);
+  /// Locks the libraries at all live members, fetches what they have, and then applies and
+  /// replicates the change. `done` receives an error reply unless a majority has saved it and no
+  /// member can use the old libraries any more. See docs/design/transactions.md.
+  void change_libraries(Change change, Done done);
+  /// Renews the LibraryLease, or records the failure there, and then calls `done`.
+  void check_libraries(uint64_t timeout_us, const std::function<void()>& done);
+  /// `done` receives an error reply unless every member has saved this node's last SCRIPT FLUSH.
+  void confirm_script_flush(Done done);
   /// Starts a comparison, after which both nodes have each other's changes.
   void compare_with(NodeId peer);
   /// Starts a comparison with a member that has come back up.
@@ -47,10 +55,32 @@ class CatalogService {
   void compare_periodically();
 
  private:
+  /// This node's lock on the libraries, which it grants to one change at a time.
+  struct Lock {
+    NodeId holder = 0;
+    uint64_t change = 0;
+    uint64_t grant = 0;  // A random number, or 0 if the lock is free.
+    uint64_t granted_us = 0;
+  };
+  /// A change that a client of this node has asked for.
+  struct PendingChange {
+    Change apply;
+    Done done;
+    uint64_t id = 0;
+    uint64_t deadline_us = 0;
+    std::map<NodeId, uint64_t> grants = {};
+  };
+
   uint64_t version(catalog::CatalogKind kind) const;
-  /// Answers the request once this node has saved the sender's change to the function libraries.
-  void confirm_libraries(const survey::Request& request, const survey::Respond& respond);
-  Result<> check_confirmations(const survey::Answers& answers) const;
+  size_t members() const { return surveys_.peers().size() + 1; }
+  catalog::CatalogInventory inventory(catalog::CatalogKind kind) const;
+  bool has_changes(const catalog::CatalogInventory& listed) const;
+  bool has_libraries_of(NodeId member, std::string_view answer);
+  void lock_next(NodeId after);
+  void apply_locked();
+  void end_change(const Result<>& result, bool has_missed_members = false);
+  void answer(NodeId from, const survey::Request& request, const survey::Respond& respond);
+  bool grant_lock(NodeId to, uint64_t change);
   void receive(NodeId from, const survey::Request& request);
   void merge(const catalog::CatalogUpdate& update);
   void save(
@@ -65,6 +95,8 @@ class CatalogService {
   std::shared_ptr<scripting::SharedCatalog> store_ = std::make_shared<scripting::SharedCatalog>();
   catalog::CatalogSync sync_;
   uint64_t compared_us_ = 0;
+  Lock lock_;
+  std::deque<PendingChange> changes_;  // Only the first one is in progress.
   /// The version of each section on disk. After startup, only the background thread uses this.
   std::map<catalog::CatalogKind, uint64_t> saved_versions_;
 };

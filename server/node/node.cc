@@ -166,8 +166,8 @@ void Node::make_components() {
   local_reporter_.emplace(
       context_, LocalReporter::Sources{version_, started_us_, membership_.state(), health_,
                                        *backups_, channel_, storage_, resolvers_});
-  cluster_reporter_.emplace(context_, channel_.surveys(), views_, membership_.state(),
-                            health_.state(), tls_roster_);
+  cluster_reporter_.emplace(context_, channel_.surveys(), membership_.state(), health_.state(),
+                            tls_roster_);
   dispatcher_.emplace(context_, channel_, membership_, *catalog_);
   status_.emplace(context_, channel_,
                   NodeStatus::Sources{version_, started_us_, membership_, health_.state(), storage_,

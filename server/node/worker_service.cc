@@ -66,6 +66,14 @@ void WorkerService::run_in_background(ClientToken token, std::function<void()> j
                                 [this, token](Now) { worker_.hub().number_done(token, 0); });
 }
 
+void WorkerService::check_libraries() {
+  on_main([this, timeout_ms = worker_.hub().request_timeout_ms()] {
+    node_.catalog.check_libraries(uint64_t{timeout_ms} * 1000, [this] {
+      run_at_hubs([](session::SessionHub& hub) { hub.gate().release(session::Need::kPauseEnd); });
+    });
+  });
+}
+
 std::function<void(const Result<>&)> WorkerService::status_reply(ClientToken token) {
   return [this, token](const Result<>& result) { workers_.reply_status(requester(token), result); };
 }

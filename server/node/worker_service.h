@@ -65,7 +65,7 @@ class WorkerService final : public session::NodeService {
     worker_.requests().note_use(partition, use);
   }
   void count_keys(ClientToken token, DatabaseId database) override {
-    on_main([=, this] { node_.reporter.count_keys(database, number_reply(token)); });
+    on_main([=, this] { node_.reporter.count_keys(requester(token), database); });
   }
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
   void survey(ClientToken token, survey::Topic topic, std::string request) override {
@@ -147,10 +147,13 @@ class WorkerService final : public session::NodeService {
   void replicate_scripts(const catalog::CatalogUpdate& update) override {
     on_main([=, this] { node_.catalog.replicate(update); });
   }
-  void replicate_libraries(ClientToken token,
-                           std::shared_ptr<const catalog::CatalogUpdate> update) override {
-    on_main([=, this] { node_.catalog.replicate_libraries(*update, status_reply(token)); });
+  void confirm_script_flush(ClientToken token) override {
+    on_main([=, this] { node_.catalog.confirm_script_flush(status_reply(token)); });
   }
+  void change_libraries(ClientToken token, LibraryChange change) override {
+    on_main([=, this] { node_.catalog.change_libraries(change, status_reply(token)); });
+  }
+  void check_libraries() override;
   void run_in_background(ClientToken token, std::function<void()> job) override;
   void shut_down() override { on_main(node_.stop); }
   std::shared_ptr<const membership::ClusterConfig> cluster() override {

@@ -110,7 +110,8 @@ Result<> list_parts(const std::string& path, std::vector<Part>* parts) {
     const auto metadata = backup::read_checkpoint(directory);
     KINDRED_TRY(metadata);
     parts->push_back({directory, membership::id_text(metadata->record.cluster_config->cluster_id),
-                      metadata->record.name, metadata->engine});
+                      metadata->record.name, metadata->engine, std::nullopt,
+                      metadata->is_truncated});
   }
   return {};
 }
@@ -135,7 +136,8 @@ Result<std::vector<Part>> find_parts(const std::vector<std::string>& paths) {
 Result<backup::CheckpointMetadata> unpack_part(const Part& part, const std::string& target) {
   if (part.manifest) {
     KINDRED_TRY(backup::read_files(part.path, *part.manifest, target));
-  } else if (!has_complete_engine_files(part.engine,
+  } else if (part.is_truncated ||
+             !has_complete_engine_files(part.engine,
                                         backup::engine_directory(part.path, part.engine))) {
     return make_error("a data file in '" + part.path +
                       "' is missing or truncated: restore another backup");
@@ -168,6 +170,7 @@ Result<std::unique_ptr<BackupSet>> BackupSet::open(const std::vector<Part>& part
     return make_error("no part of the backup is readable: restore another backup");
   }
   KINDRED_TRY(tolerate(set->check_complete(parts.front())));
+  KINDRED_TRY(tolerate(parts.front().manifest ? Result<>() : set->check_one_moment()));
   return set;
 }
 
@@ -235,6 +238,26 @@ Result<> BackupSet::check_complete(const Part& any_part) const {
     return make_error(
         "keys were moved to other nodes between these checkpoints, so some may be in none of them: "
         "restore another backup");
+  }
+  return {};
+}
+
+/// Each node runs SAVE by itself, so the checkpoints fit together only if nothing was written
+/// between them. A checkpoint's own newest write makes up for a clock that is slightly behind.
+Result<> BackupSet::check_one_moment() const {
+  const Checkpoint& latest =
+      **std::ranges::max_element(checkpoints_, {}, &Checkpoint::newest_write_ms);
+  for (const auto& checkpoint : checkpoints_) {
+    const uint64_t saved_ms = checkpoint->metadata().time_ms;
+    if (saved_ms != 0 &&
+        latest.newest_write_ms() > std::max(saved_ms, checkpoint->newest_write_ms())) {
+      return make_error(
+          "the checkpoints are from different times, and may hold parts of transactions, because " +
+          latest.metadata().record.name + " has a write from " +
+          std::to_string(latest.newest_write_ms() - saved_ms) + " ms after " +
+          checkpoint->metadata().record.name +
+          " was saved: restore a RING BACKUP, or accept that with --unchecked");
+    }
   }
   return {};
 }

@@ -22,6 +22,7 @@ struct Part {
   std::string node_name = {};
   std::string engine = {};
   std::optional<backup::Manifest> manifest = {};  // A plain checkpoint has none.
+  bool is_truncated = false;  // See CheckpointMetadata. A manifest has checksums instead.
 
   uint64_t backup_id() const { return manifest ? manifest->backup_id : 0; }
 };
@@ -61,6 +62,7 @@ class BackupSet {
   Result<> make_scratch_directory(const std::string& parent);
   Result<> add(const Part& part, const std::string& directory, const plugins::Registry& engines);
   Result<> check_complete(const Part& any_part) const;
+  Result<> check_one_moment() const;
   bool has_one_side_of_migrations() const;
 
   std::string scratch_;

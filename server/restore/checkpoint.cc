@@ -1,6 +1,9 @@
 #include "server/restore/checkpoint.h"
 
+#include <algorithm>
+
 #include "protocol/record/record.h"
+#include "replication/atomic/log/log_record.h"
 #include "server/storage/layout.h"
 
 namespace kindred::restore {
@@ -49,10 +52,19 @@ Result<> Checkpoint::for_each(const record::StoredKeyRange& range,
 }
 
 Result<> Checkpoint::verify() {
-  const auto ignore = [](const KeyRef&, const State&) {};
+  const auto note_key = [this](const KeyRef& key, const State& state) {
+    newest_ = key.hint_for == kRoundMarks ? newest_ : std::max(newest_, state.highest_stamp());
+  };
+  const auto note_log = [this](const KeyRef&, const State& state) {
+    if (const auto record = atomic::decode_log_record(state); record && record->entry != nullptr) {
+      for (const KeyEffect& effect : record->entry->effects) {
+        newest_ = std::max(newest_, effect.highest.stamp);
+      }
+    }
+  };
   // The keys and the hints sort before the round marks.
-  KINDRED_TRY(for_each({"", record::kind_range(record::StoredKind::kRoundMark).end}, ignore));
-  return for_each(record::kind_range(record::StoredKind::kLogRecord), ignore);
+  KINDRED_TRY(for_each({"", record::kind_range(record::StoredKind::kRoundMark).end}, note_key));
+  return for_each(record::kind_range(record::StoredKind::kLogRecord), note_log);
 }
 
 Result<> Checkpoint::unreadable(const std::string& why) const {

@@ -35,6 +35,8 @@ class Checkpoint {
                     const std::function<void(const KeyRef&, const State&)>& visit);
   /// Verifies the checksum of every record and page.
   Result<> verify();
+  /// Returns the cluster time of the newest write. Call verify() first.
+  uint64_t newest_write_ms() const { return stamp_unix_ms(newest_); }
   /// Returns the error for a failed read of this checkpoint.
   Result<> unreadable(const std::string& why) const;
   /// Like Engine::scan(), with the error of unreadable().
@@ -46,6 +48,7 @@ class Checkpoint {
   backup::CheckpointMetadata metadata_;
   std::unique_ptr<plugins::Engine> engine_;
   std::optional<storage::OfflineCollections> collections_;
+  Stamp newest_ = 0;
 };
 
 using Checkpoints = std::vector<std::unique_ptr<Checkpoint>>;

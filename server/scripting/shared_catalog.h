@@ -9,6 +9,7 @@
 
 #include "protocol/scripts/script.h"
 #include "replication/catalog/catalog.h"
+#include "server/scripting/library_lease.h"
 
 namespace kindred::scripting {
 
@@ -23,6 +24,7 @@ class SharedCatalog {
     return action(catalog_);
   }
   std::shared_ptr<const catalog::LibraryTable> table();
+  LibraryLease& lease() { return lease_; }
 
   /// Looks up a loaded or cached script by its SHA-1, ignoring case. Returns null if it is unknown.
   [[nodiscard]] std::shared_ptr<const catalog::Script> find_script(std::string_view sha);
@@ -52,6 +54,7 @@ class SharedCatalog {
   void evict(std::string_view sha);
   void clear_cache();
 
+  LibraryLease lease_;
   std::mutex mutex_;
   catalog::Catalog catalog_;
   Scripts cached_;  // The most recently used script comes first.

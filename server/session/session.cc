@@ -267,7 +267,7 @@ bool Session::execute_next() {
     return false;
   }
   Result<> allowed = check_request(*this, spec, args);
-  if (allowed && (verdict.is_full || verdict.is_disk_stalled)) [[unlikely]] {
+  if (allowed && verdict.may_refuse()) [[unlikely]] {
     allowed = AdmissionGate::enforce(verdict, *this, *spec, args);
   }
   if (!allowed && transaction_.is_gathering()) {

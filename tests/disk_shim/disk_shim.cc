@@ -5,6 +5,7 @@
 // (EROFS) or "failing" (EIO) for all writes, or one of these. Otherwise the disk works.
 // drops NAME: the next write-back of a file of this name fails, and is reported only once.
 // unreadable BEGIN END INODE PATH: pread fails for these bytes of one file, through any hard link.
+// stalled: syncs wait until the state changes.
 // unreachable: pread fails for all files.
 // KINDRED_SHIM_JOURNAL names a file that receives one line for each event:
 // wrote BEGIN END PATH | syncing PATH | synced SIZE PATH | renamed FROM TO | made PATH
@@ -13,6 +14,7 @@
 // pwrite after the last sync began.
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -160,6 +162,9 @@ template <typename Sync>
 int synced(int file, Sync sync) {
   if (!is_ours(file)) {
     return sync(file);
+  }
+  while (Fault().is("stalled")) {
+    ::poll(nullptr, 0, 10);
   }
   if (refused(true) || drops_data(file)) {
     return -1;

@@ -36,7 +36,8 @@ class LoadedScriptsTest(unittest.TestCase):
         first = self.clients[0]
         flushed, again = first.script_load("return 1"), first.script_load("return 2")
         self.assertEqual(self.cluster.nodes[2].stop(), 0)
-        first.script_flush()
+        with self.assertRaisesRegex(redis.ResponseError, "NOQUORUM only 2 of the 3"):
+            first.script_flush()
         first.script_load("return 2")
         new = first.script_load(large(3))
         self.assertEqual([node.stop() for node in self.cluster.nodes[:2]], [0, 0])

@@ -1,14 +1,12 @@
 """A client that runs every kind of command, and knows each reply."""
 
 import os
-import threading
 
 import redis
 
 PAGED_FIELDS = 1000  # A collection of this size stores its elements in separate records.
 LARGE_VALUE = os.urandom(300_000)  # A value of this size travels in parts.
 SCRIPT = "redis.call('INCR', KEYS[1]); return redis.call('INCR', KEYS[2])"
-PAUSE_S = 0.1
 
 
 def _run_round(client, number):
@@ -31,36 +29,18 @@ def _run_round(client, number):
     yield list(client.scan_iter("counter", count=10_000)), [b"counter"]
 
 
-class CommandMix(threading.Thread):
-    """Runs rounds of commands through one node at a time. No command may fail."""
+class CommandMix:
+    """Runs rounds of commands. No command may fail."""
 
     def __init__(self, node):
-        super().__init__(daemon=True)
-        self._lock = threading.Lock()
-        self._stopping = threading.Event()
         self.rounds = 0
-        self.failures = []
-        self.move_to(node)
-        self._client.hset("hash", mapping={f"field:{number}": number for number in range(PAGED_FIELDS)})
+        redis.Redis(port=node.port).hset("hash", mapping={f"field:{number}": number for number in range(PAGED_FIELDS)})
 
-    def move_to(self, node):
-        with self._lock:
-            self._client = redis.Redis(port=node.port, socket_timeout=30)
-
-    def stop(self):
-        self._stopping.set()
-        self.join()
-
-    def run(self):
-        while not self.failures and not self._stopping.wait(PAUSE_S):
-            with self._lock:
-                try:
-                    for step, (reply, expected) in enumerate(_run_round(self._client, self.rounds + 1)):
-                        if reply != expected:
-                            self.failures.append(f"command {step} of a round returned {reply}, not {expected}")
-                except redis.RedisError as error:
-                    self.failures.append(repr(error))
-                self.rounds += 1
+    def run_round(self, node):
+        self.rounds += 1
+        with redis.Redis(port=node.port, socket_timeout=30) as client:
+            for step, (reply, expected) in enumerate(_run_round(client, self.rounds)):
+                assert reply == expected, f"command {step} of a round at {node.name} returned {reply}, not {expected}"
 
     def rounds_stored(self, client):
         """Returns the number of rounds that each key reflects."""

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the rolling-upgrade tests: run.py [PATTERN ...]. See docs/design/membership.md."""
+"""Runs the upgrade tests: run.py [PATTERN ...]. See docs/design/membership.md."""
 
 import os
 import pathlib

@@ -88,10 +88,14 @@ std::string_view name_of(FrameError error) {
 }
 
 std::string version_mismatch_text(membership::ProtocolVersion version) {
-  const bool is_peer_older = version < membership::kSupportedProtocols.oldest;
+  const char* const advice =
+      version < membership::kFirstProtocolVersion
+          ? "the peer is older than Kindred 2.0, and the upgrade to 2.0 is one stop of all nodes: "
+            "stop every node, and then start them all with the new program"
+      : version < membership::kSupportedProtocols.oldest ? "upgrade the peer"
+                                                         : "upgrade this node";
   return "the peer uses protocol version " + std::to_string(version) + " and this node supports " +
-         membership::kSupportedProtocols.text() + "; upgrade " +
-         (is_peer_older ? "the peer" : "this node");
+         membership::kSupportedProtocols.text() + "; " + advice;
 }
 
 FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,

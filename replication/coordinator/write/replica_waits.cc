@@ -1,10 +1,12 @@
 #include "replication/coordinator/write/replica_waits.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "replication/base/timing.h"
 #include "replication/coordinator/parts.h"
+#include "replication/core/store/store_barrier.h"
 #include "replication/core/tombstone_grace.h"
 
 namespace kindred::coordinator {
@@ -100,9 +102,9 @@ void ReplicaWaits::reconcile(CoordinatedOp& op, Now now) {
   for (const NodeId node : core_.topology.write_targets(op.key.partition())) {
     op.write.waiting.push_back(node);
     const auto then = [this, node, id = op.id](const replica::CaughtUp& result, Now later) {
-      const AckStatus status = result.ok && result.counts ? AckStatus::kStored : AckStatus::kFailed;
-      parts_.writes.on_ack(
-          node, {.id = id, .status = status, .durability = core_.config.durability}, later);
+      const CoordinatedOp* const waiting = parts_.requests.find(id);
+      waiting != nullptr&& result.ok&& result.counts ? ask_to_sync(*waiting, node)
+                                                     : on_synced(id, node, false, later);
     };
     parts_.key_sync.exchange(op.key.ref(), node, replica::KeySync::Await::kBothReplicas, now, then);
   }
@@ -113,6 +115,12 @@ bool ReplicaWaits::advance(CoordinatedOp& op, Now now) {
   const size_t replicas = core_.topology.owners(op.key.partition()).size();
   if (write.acks.size() >= std::min<size_t>(op.quorum.write.needed, replicas)) {
     return true;
+  }
+  // A replica that goes down while it syncs never replies.
+  for (const NodeId node : core_.topology.owners(op.key.partition())) {
+    if (node != core_.self && !core_.topology.is_up(node) && remove_node(write.waiting, node)) {
+      write.refused.push_back(node);
+    }
   }
   if (!write.waiting.empty()) {
     wake_at(op, now.mono_us + kRoundPollUs);
@@ -126,9 +134,11 @@ bool ReplicaWaits::advance(CoordinatedOp& op, Now now) {
       has_gathered_all(op);
   write.refused.clear();
   if (is_gathered) {
-    count(op, core_.self);
-  }
-  if (has_round_ended && !is_gathered) {
+    write.waiting.push_back(core_.self);
+    core::after_earlier_stores(core_, op.key.partition(), now,
+                               std::bind_front(&ReplicaWaits::on_synced, this, op.id, core_.self));
+    wake_at(op, now.mono_us + kRoundPollUs);
+  } else if (has_round_ended) {
     wake_at(op, now.mono_us + kRoundRetryUs);
   } else {
     start_round(op, now);
@@ -160,7 +170,11 @@ void ReplicaWaits::start_round(CoordinatedOp& op, Now now) {
   wake_at(op, now.mono_us + kRoundPollUs);
 }
 
-bool ReplicaWaits::on_reply(NodeId from, const FetchReply& reply) {
+bool ReplicaWaits::on_reply(NodeId from, const FetchReply& reply, Now now) {
+  if (reply.is_for_sync) {
+    on_synced(reply.id, from, reply.status == FetchStatus::kOk, now);
+    return true;
+  }
   CoordinatedOp* op = parts_.requests.find(reply.id);
   if (op == nullptr || !is_for_partition(*op)) {
     return false;
@@ -173,13 +187,33 @@ bool ReplicaWaits::on_reply(NodeId from, const FetchReply& reply) {
 
 void ReplicaWaits::on_exchanged(uint64_t id, NodeId peer, bool ok) {
   CoordinatedOp* op = parts_.requests.find(id);
-  if (op == nullptr || !remove_node(op->write.waiting, peer)) {
+  if (op == nullptr || !std::ranges::contains(op->write.waiting, peer)) {
     return;
   }
+  if (ok && op->write.acks.contains(core_.self)) {
+    return ask_to_sync(*op, peer);
+  }
+  remove_node(op->write.waiting, peer);
   if (!ok) {
     op->write.refused.push_back(peer);
-  } else if (op->write.acks.contains(core_.self)) {
-    count(*op, peer);
+  }
+}
+
+void ReplicaWaits::ask_to_sync(const CoordinatedOp& op, NodeId peer) {
+  core_.ports.send(peer, Fetch{.id = op.id,
+                               .epoch = core_.topology.epoch(op.key.partition()),
+                               .key = op.key.ref(),
+                               .only_syncs = true});
+}
+
+void ReplicaWaits::on_synced(uint64_t id, NodeId replica, bool ok, Now now) {
+  CoordinatedOp* op = parts_.requests.find(id);
+  if (op != nullptr && !is_for_partition(*op)) {
+    const AckStatus status = ok ? AckStatus::kStored : AckStatus::kFailed;
+    parts_.writes.on_ack(replica,
+                         {.id = id, .status = status, .durability = core_.config.durability}, now);
+  } else if (op != nullptr && remove_node(op->write.waiting, replica)) {
+    ok ? count(*op, replica) : op->write.refused.push_back(replica);
   }
 }
 

@@ -136,6 +136,7 @@ KeyStats key_stats_of_written(const State& state) {
     stats.evicted_up_to = state.floor.stamp;
   }
   stats.written = true;
+  stats.newest = state.highest_stamp();
   stats.clock = state.context.vector().size() + state.context.dots().size();
   stats.live = stats.siblings > 0;
   stats.needs_pruning = needs_pruning(stats.clock, state.siblings.size());

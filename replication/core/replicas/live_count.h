@@ -30,6 +30,7 @@ struct KeyStats {
   /// The number of entries in the key's causal context.
   size_t clock = 0;
   Digest digest = 0;  // The hash that represents the state in the Merkle tree.
+  Stamp newest = 0;   // The highest timestamp in the state.
   KeySize size = {};
   pages::FileId file = 0;   // The pages that the stored record refers to, or 0.
   Stamp evicted_up_to = 0;  // The timestamp of the key's floor if an eviction set it, or else 0.

@@ -48,14 +48,18 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
     replica.count.of(database).change(key.key, is_uncounted ? KeyStats() : before, after, now_ms);
   }
   size_ranking_.note(key, after, now_ms);
+  replica.newest = std::max(replica.newest, after.newest);
   if (before.digest != after.digest) {
-    replica.changed_ms = now_ms;
+    if (std::exchange(replica.changed_ms, now_ms) != now_ms) {
+      replica.tree.remember_root();  // A batch of changes takes only one place.
+    }
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
   }
 }
 
 void LocalReplicas::invalidate_tree(uint16_t partition) {
   at(partition).tree.invalidate();
+  at(partition).must_recount = true;
   may_need_tree_rebuild = true;
 }
 
@@ -71,6 +75,7 @@ void LocalReplicas::sweep(uint16_t partition) {
 void LocalReplicas::recount(uint16_t partition, DatabaseSet databases, DatabaseSet empty) {
   LocalReplica& replica = at(partition);
   replica.count.reset(databases);
+  replica.must_recount = replica.must_recount && databases != kAllDatabases;
   replica.sweep.reset();
   // A scan in progress has passed keys, or requested a page, that this sweep knows nothing about.
   replica.tree.abandon_build();
@@ -81,6 +86,13 @@ void LocalReplicas::recount(uint16_t partition, DatabaseSet databases, DatabaseS
 }
 
 void LocalReplicas::sweep_all(DatabaseSet databases, DatabaseSet flushed, uint64_t now_ms) {
+  Stamp flushed_up_to = ~Stamp{0};
+  for (unsigned id = 0; id < kDatabases; ++id) {
+    if (flushed[id]) {
+      const Stamp stamp = topology_.cluster().database(static_cast<DatabaseId>(id)).flush_stamp;
+      flushed_up_to = std::min(flushed_up_to, stamp);
+    }
+  }
   for (uint32_t p = 0; p < size(); ++p) {
     LocalReplica& replica = replicas_[p];
     // Also restart any recount that an earlier sweep left unfinished.
@@ -90,8 +102,9 @@ void LocalReplicas::sweep_all(DatabaseSet databases, DatabaseSet flushed, uint64
     replica.count.for_each([&](DatabaseId database, LiveCount& count) {
       empty[database] = empty[database] && count.live(now_ms) == 0;
     });
+    // A write that is newer than the flush can arrive before the news of it.
     recount(static_cast<uint16_t>(p), replica.is_counted ? databases | unfinished : kAllDatabases,
-            empty | flushed);
+            replica.newest <= flushed_up_to ? empty | flushed : empty);
   }
 }
 
@@ -119,30 +132,26 @@ std::optional<LiveData> LocalReplicas::live_data_of(uint16_t partition, uint64_t
   return sum;
 }
 
-std::optional<uint64_t> LocalReplicas::count_live_keys(DatabaseId database,
-                                                       std::span<const uint16_t> partitions,
-                                                       uint64_t now_ms) {
-  if (topology_.has_cluster() &&
+std::optional<ReplicaCount> LocalReplicas::count_live_keys(DatabaseId database, uint16_t partition,
+                                                           uint64_t now_ms) {
+  LocalReplica& replica = at(partition);
+  // After a flush, the count and the tree reflect only the writes since then.
+  const bool was_emptied = replica.sweep && replica.sweep->empty_databases[database];
+  const bool is_recounting =
+      (replica.sweep && replica.sweep->recounted_databases[database] && !was_emptied) ||
+      (replica.must_recount && !replica.tree.is_exact());
+  if (!serves(partition) || !replica.is_counted || is_recounting ||
       has_database(topology_.cluster().migrating_databases(), database)) {
     return std::nullopt;
   }
-  uint64_t keys = 0;
-  for (const uint16_t partition : partitions) {
-    if (partition >= size()) {
-      return std::nullopt;
-    }
-    if (!topology_.is_mine(partition)) {
-      continue;
-    }
-    LocalReplica& replica = at(partition);
-    const bool is_recounting = replica.sweep && replica.sweep->recounted_databases[database] &&
-                               !replica.sweep->empty_databases[database];
-    if (!serves(partition) || !replica.is_counted || is_recounting) {
-      return std::nullopt;
-    }
-    keys += replica.count.has(database) ? replica.count.of(database).live(now_ms) : 0;
+  ReplicaCount count{partition,
+                     replica.count.has(database) ? replica.count.of(database).live(now_ms) : 0};
+  if (replica.tree.is_exact() || was_emptied) {
+    count.root = replica.tree.tree().root();
+    std::ranges::remove_copy(replica.tree.earlier_roots(), std::back_inserter(count.earlier_roots),
+                             uint64_t{0});
   }
-  return keys;
+  return count;
 }
 
 uint32_t LocalReplicas::uncounted() const {
@@ -241,6 +250,7 @@ void LocalReplicas::split(uint16_t partition, uint16_t around) {
   part.catches_up = parent.catches_up;
   part.lacks_records = parent.lacks_records;
   part.is_counted = parent.is_counted;
+  part.newest = parent.newest;
   part.actor = parent.actor;
   part.mark = parent.mark;
   part.saved_mark = parent.saved_mark;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <numeric>
@@ -92,11 +93,14 @@ struct alignas(64) LocalReplica {
   /// False if the startup skipped the replica's records and the background scan has not read them
   /// all yet. `count` is then too low and `tree` is not exact.
   bool is_counted = true;
+  /// True if `count` may be as wrong as a tree that is not exact. Its rebuild then recounts.
+  bool must_recount = false;
   ActorId actor = 0;
   RoundMark mark;
   /// An estimate of the 99th percentile read latency, which decides when a read is hedged.
   double read_p99_us = 1000;
-  uint64_t changed_ms = 0;             // The cluster time at which a key last changed.
+  uint64_t changed_ms = 0;  // The cluster time at which a key last changed.
+  Stamp newest = 0;         // The highest timestamp that has been stored since the startup.
   std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
   ReplicaKeyCounts count;
   ReplicaTree tree;
@@ -160,6 +164,26 @@ struct LiveData {
   uint64_t bytes = 0;
 };
 
+/// One replica's number of live keys in a database, with the means to tell whether it lags.
+struct ReplicaCount {
+  uint16_t partition = 0;
+  uint64_t keys = 0;
+  /// The root hash of the Merkle tree, or nothing if the tree is being rebuilt.
+  std::optional<uint64_t> root = {};
+  std::vector<uint64_t> earlier_roots = {};
+
+  /// Returns whether this replica is known to hold every write that `other` holds.
+  bool includes(const ReplicaCount& other) const {
+    return root && other.root &&
+           (*other.root == 0 || other.root == root ||
+            std::ranges::contains(earlier_roots, *other.root));
+  }
+  static void fields(auto& io, auto& self) {
+    io.varint(self.partition, self.keys);
+    io(self.root, self.earlier_roots);
+  }
+};
+
 /// The replicas of one shard, indexed by partition. The partitions of other shards have the state
 /// kNone.
 class LocalReplicas {
@@ -179,11 +203,10 @@ class LocalReplicas {
   LiveData live_data(uint64_t now_ms);
   /// Returns nullopt unless the partition's replica serves requests and its counts are complete.
   std::optional<LiveData> live_data_of(uint16_t partition, uint64_t now_ms);
-  /// Counts a database's live keys in those of `partitions` that belong to this shard. Returns
-  /// nullopt if one of these replicas is incomplete, does not serve requests or is being counted,
-  /// or if a key migration is copying the database's keys.
-  std::optional<uint64_t> count_live_keys(DatabaseId database, std::span<const uint16_t> partitions,
-                                          uint64_t now_ms);
+  /// Counts a database's live keys in a partition. Returns nullopt if the replica is incomplete,
+  /// does not serve requests or is being counted, or if a key migration is copying those keys.
+  std::optional<ReplicaCount> count_live_keys(DatabaseId database, uint16_t partition,
+                                              uint64_t now_ms);
   SizeRanking& size_ranking() { return size_ranking_; }
   /// Prefetches the memory that note_change() will access.
   void expect_change(const KeyRef& key) const {
@@ -210,7 +233,7 @@ class LocalReplicas {
 
   // The next functions request scans by the maintenance::TreeKeeper.
 
-  /// Rebuilds a Merkle tree that may no longer match the replica's records.
+  /// Rebuilds a Merkle tree and key counts that may no longer match the replica's records.
   void invalidate_tree(uint16_t partition);
   /// Sweeps a replica that was found to hold obsolete records, without recounting it.
   void sweep(uint16_t partition);

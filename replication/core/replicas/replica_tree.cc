@@ -20,6 +20,7 @@ Digest tree_digest(const State& state) {
 
 void ReplicaTree::shape(SlotRange slots) {
   tree_ = entropy::MerkleTree(slots);
+  earlier_roots_ = {};
   is_exact_ = true;
   is_unchecked_ = false;
   build_.reset();
@@ -33,6 +34,7 @@ void ReplicaTree::restore(entropy::MerkleTree&& saved) {
 }
 
 void ReplicaTree::invalidate() {
+  earlier_roots_ = {};
   is_exact_ = false;
   is_unchecked_ = false;  // The rebuild makes verification unnecessary.
   build_.reset();

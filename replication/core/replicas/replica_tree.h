@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -26,6 +27,11 @@ class ReplicaTree {
       build_->note(key, before, after);
     }
   }
+  /// Adds the current root hash to earlier_roots(), in place of the oldest one.
+  void remember_root() { earlier_roots_[next_root_++ % earlier_roots_.size()] = tree_.root(); }
+  /// Returns recent root hashes, or 0 in unused places. This replica holds every write of another
+  /// one whose root hash is among them.
+  const auto& earlier_roots() const { return earlier_roots_; }
   void prefetch(entropy::KeyPosition key) const {
     if (is_shaped()) {
       tree_.prefetch(key);
@@ -83,6 +89,8 @@ class ReplicaTree {
   /// The root hash at the last anti-entropy exchange that found no differing key.
   std::optional<uint64_t> fruitless_root_;
   std::optional<uint64_t> built_root_;  // The root hash when the tree was last built from storage.
+  std::array<uint64_t, 16> earlier_roots_{};
+  uint8_t next_root_ = 0;
 };
 
 }  // namespace kindred::core

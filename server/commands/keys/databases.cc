@@ -14,6 +14,7 @@
 #include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
 #include "protocol/resp/reply_parser.h"
+#include "replication/base/fields.h"
 #include "replication/colocation/migrating_page.h"
 #include "replication/ports/scan.h"
 #include "replication/types/items.h"
@@ -382,40 +383,46 @@ Async<> random_key(Call& call) {
   names.empty() ? call.reply().null() : call.reply().bulk(names[random % names.size()]);
 }
 
-/// DBSIZE scans only if the replicas' key counts are unusable, as they are during a key migration
-/// and until the replicas have counted again.
+/// DBSIZE scans the hash slots for which no replica is known to have a complete count, and all of
+/// them during a key migration.
 Async<> dbsize(Call& call) {
   const auto count_keys = [&call](session::NodeService& service, ClientToken token) {
     service.count_keys(token, call.database_id());
   };
   const session::StoreGateway& gateway = call.hub().gateway();
-  while (!gateway.layout().is_being_migrated(call.session().database())) {
+  const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
+  for (;;) {
     const uint64_t placement = gateway.layout().placement();
-    const NodeResponse response = co_await ask_node(call, count_keys);
-    if (const Result<>* const status = std::get_if<Result<>>(&response)) {
-      if (status->error().starts_with("LOADING")) {
-        break;
+    const uint64_t generation = generation_of(gateway.layout());
+    session::KeyCount count{.uncounted = {{0, kSlotCount - 1}}};
+    if (!gateway.layout().is_being_migrated(call.session().database())) {
+      const NodeResponse response = co_await ask_node(call, count_keys);
+      if (node_failed(call, response)) {
+        co_return;
       }
-      co_return call.error(status->error());
+      if (const uint64_t* const keys = std::get_if<uint64_t>(&response)) {
+        count = {overlay != nullptr ? overlay->corrected_count(call.database_id(), *keys) : *keys};
+      } else if (overlay == nullptr) {  // An overlay cannot correct a part of the count.
+        count = codec::decode<session::KeyCount>(std::get<std::string>(response)).value_or(count);
+      }
+    }
+    for (const auto& [first, last] : count.uncounted) {
+      const ScanOptions options{.cursor = generation * kCursorEnd + scan_position_of(first, 0)};
+      KeyScan scan(call, options);
+      do {
+        const bool is_read = co_await scan.read_page();
+        if (!is_read) {
+          co_return;
+        }
+        count.keys += scan.keys().size();
+      } while (scan.cursor() != 0 &&
+               (scan.cursor() % kCursorEnd) >> ScanRequest::kHashBits <= last &&
+               gateway.layout().placement() == placement);
     }
     if (gateway.layout().placement() == placement) {
-      const uint64_t counted = std::get<uint64_t>(response);
-      const session::StoreOverlay* const overlay = call.session().internal().store_overlay;
-      co_return call.reply().integer(static_cast<int64_t>(
-          overlay != nullptr ? overlay->corrected_count(call.database_id(), counted) : counted));
+      co_return call.reply().integer(static_cast<int64_t>(count.keys));
     }
   }
-  const ScanOptions options;
-  KeyScan scan(call, options);
-  size_t count = 0;
-  do {
-    const bool is_read = co_await scan.read_page();
-    if (!is_read) {
-      co_return;
-    }
-    count = (scan.has_restarted() ? 0 : count) + scan.keys().size();
-  } while (scan.cursor() != 0);
-  call.reply().integer(static_cast<int64_t>(count));
 }
 
 // --- SELECT, FLUSHDB, FLUSHALL and SWAPDB ---

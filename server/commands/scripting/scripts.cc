@@ -80,27 +80,22 @@ Async<> function_stats(Call& call) {
 
 // --- SCRIPT ---
 
-/// Delays the reply to SCRIPT LOAD or SCRIPT FLUSH until all reachable nodes have received the
-/// change, because the client may connect to any of them next. `loaded` is the script that SCRIPT
-/// LOAD added, or null for SCRIPT FLUSH.
+/// Delays the reply to SCRIPT LOAD until all reachable nodes have received the script, because the
+/// client may connect to any of them next.
 Async<> await_other_nodes(Call& call, std::shared_ptr<const catalog::Script> loaded) {
   AsyncTask::of(call).release_arguments();
   const uint64_t until_ms = call.service().mono_ms() + call.hub().request_timeout_ms() / 2;
   for (bool asks = true; asks;) {
     notifications::PollQuery query{.kind = notifications::PollQuery::Kind::kLacksScript};
-    query.names.push_back(loaded != nullptr ? loaded->sha : std::string());
+    query.names.push_back(loaded->sha);
     notifications::Tally missing = co_await poll_nodes(call, std::move(query));
     // A node that lacks the script may still be receiving it. A large script is sent in chunks, so
     // the query can arrive before the last chunk.
-    asks = loaded != nullptr && missing[""] != 0 && loaded->body.size() > kLargeValueBytes / 2 &&
+    asks = missing[""] != 0 && loaded->body.size() > kLargeValueBytes / 2 &&
            call.service().mono_ms() < until_ms &&
            call.hub().scripts().catalog().is_loaded(loaded->sha);
   }
-  loaded != nullptr ? call.reply().bulk(loaded->sha) : call.reply().ok();
-}
-
-bool may_await_other_nodes(Call& call) {
-  return call.may_wait() && !call.session().transaction().running();
+  call.reply().bulk(loaded->sha);
 }
 
 void run_script_load(Call& call) {
@@ -116,7 +111,7 @@ void run_script_load(Call& call) {
   }
   if (!was_loaded) {
     call.service().replicate_scripts(*update);
-    if (may_await_other_nodes(call)) {
+    if (call.may_wait() && !call.session().transaction().running()) {
       return start_async(call,
                          [script](Call& lasting) { return await_other_nodes(lasting, *script); });
     }
@@ -143,10 +138,9 @@ void run_script_flush(Call& call) {
       call.hub().scripts().catalog().flush_scripts(call.service().cluster_now_ms()));
   call.service().run_at_hubs(
       [](session::SessionHub& hub) { hub.scripts().engine().close_idle_runners(); });
-  if (may_await_other_nodes(call)) {
-    return start_async(call, [](Call& lasting) { return await_other_nodes(lasting, nullptr); });
-  }
-  call.reply().ok();
+  request_status(call, [](session::NodeService& service, ClientToken token) {
+    service.confirm_script_flush(token);
+  });
 }
 
 void run_script_debug(Call& call) {
@@ -220,24 +214,9 @@ using Libraries = std::vector<std::shared_ptr<catalog::Library>>;
 /// is ample, because the code only has to register its functions.
 constexpr int kLoadTimeSlicesMax = 500;
 
-/// Replies with an error and returns true if too few members are up to change the libraries.
-bool reject_without_majority(Call& call) {
-  const std::vector<session::MemberStatus> members = call.service().member_statuses();
-  const auto up = std::ranges::count(members, true, &session::MemberStatus::up);
-  if (up > std::ssize(members) / 2) {
-    return false;
-  }
-  call.error("NOMAJORITY a change of the libraries needs a majority of the " +
-             std::to_string(members.size()) + " members, up=" + std::to_string(up) +
-             ", nothing was applied; check RING MEMBERS");
-  return true;
-}
-
-/// Returns the request that persists and replicates a change of the libraries.
-ServiceRequest replication_of(catalog::CatalogUpdate update) {
-  const auto shared = std::make_shared<const catalog::CatalogUpdate>(std::move(update));
-  return [shared](session::NodeService& service, ClientToken token) {
-    service.replicate_libraries(token, shared);
+ServiceRequest request_for(session::NodeService::LibraryChange change) {
+  return [change = std::move(change)](session::NodeService& service, ClientToken token) {
+    service.change_libraries(token, change);
   };
 }
 
@@ -283,27 +262,29 @@ Async<bool> find_functions(Call& call, const Libraries& libraries) {
 Async<> add_libraries(Call& call, const Libraries& libraries, Policy policy, bool is_restore) {
   AsyncTask::of(call).release_arguments();
   const bool have_loaded = co_await find_functions(call, libraries);
-  if (!have_loaded || reject_without_majority(call)) {
+  if (!have_loaded) {
     co_return;
   }
-  catalog::Catalog::Change change =
-      call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
-        return catalog.add_libraries({libraries.begin(), libraries.end()}, policy, stamp_of(call));
-      });
-  if (!change.library.empty()) {
-    // Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
-    const std::string name = is_restore ? change.library : "'" + change.library + "'";
-    co_return call.error("ERR Library " + name + " already exists");
-  }
-  if (!change.function.empty()) {
-    co_return call.error("ERR Function " + change.function + " already exists");
-  }
-  if (!change.fits) {
-    co_return call.error(
-        "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
-  }
-  const ServiceRequest replicate = replication_of(std::move(change.update));
-  const NodeResponse response = co_await ask_node(call, replicate);
+  const auto add = [libraries, policy, is_restore, stamp = stamp_of(call)](
+                       catalog::Catalog& catalog) -> Result<catalog::CatalogUpdate> {
+    catalog::Catalog::Change change =
+        catalog.add_libraries({libraries.begin(), libraries.end()}, policy, stamp);
+    if (!change.library.empty()) {
+      // Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
+      const std::string name = is_restore ? change.library : "'" + change.library + "'";
+      return make_error("ERR Library " + name + " already exists");
+    }
+    if (!change.function.empty()) {
+      return make_error("ERR Function " + change.function + " already exists");
+    }
+    if (!change.fits) {
+      return make_error(
+          "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
+    }
+    return std::move(change.update);
+  };
+  const ServiceRequest request = request_for(add);
+  const NodeResponse response = co_await ask_node(call, request);
   if (!node_failed(call, response)) {
     is_restore ? call.reply().ok() : call.reply().bulk(libraries.front()->name);
   }
@@ -341,7 +322,9 @@ void run_function_load(Call& call) {
   }
   const std::shared_ptr<catalog::Library>& library = *read;
   scripting::SharedCatalog& libraries = call.hub().scripts().catalog();
-  if (policy == Policy::kAppend && libraries.table()->libraries.contains(library->name) &&
+  // Redis reports this before any error in the code.
+  if (policy == Policy::kAppend && libraries.lease().covers(call.service().precise_us()) &&
+      libraries.table()->libraries.contains(library->name) &&
       !libraries.with_lock([&](const catalog::Catalog& catalog) {
         return catalog.was_loaded_elsewhere(*library, call.service().self());
       })) {
@@ -351,27 +334,24 @@ void run_function_load(Call& call) {
 }
 
 void run_function_delete(Call& call) {
-  if (reject_without_majority(call)) {
-    return;
-  }
-  auto update = call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
-    return catalog.delete_library(call.arg(2), stamp_of(call));
-  });
-  if (update) {
-    request_status(call, replication_of(std::move(*update)));
-  } else {
-    call.error("ERR Library not found");
-  }
+  const auto remove = [name = std::string(call.arg(2)), stamp = stamp_of(call)](
+                          catalog::Catalog& catalog) -> Result<catalog::CatalogUpdate> {
+    if (auto update = catalog.delete_library(name, stamp)) {
+      return std::move(*update);
+    }
+    return make_error("ERR Library not found");
+  };
+  request_status(call, request_for(remove));
 }
 
 void run_function_flush(Call& call) {
   ArgumentReader args(call, 2);
   args.require(args.left() <= 1, subcommand_error(call));
   read_flush_mode(args, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  if (!args.failed() && !reject_without_majority(call)) {
-    auto update = call.hub().scripts().catalog().with_lock(
-        [&](catalog::Catalog& catalog) { return catalog.flush_libraries(stamp_of(call)); });
-    request_status(call, replication_of(std::move(update)));
+  if (!args.failed()) {
+    request_status(call, request_for([stamp = stamp_of(call)](catalog::Catalog& catalog) {
+                     return catalog.flush_libraries(stamp);
+                   }));
   }
 }
 

@@ -1,13 +1,9 @@
 #include "server/node/cluster/key_counts.h"
 
 #include <algorithm>
-#include <iterator>
-#include <list>
-#include <map>
 #include <memory>
-#include <numeric>
-#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "replication/base/fields.h"
@@ -15,151 +11,125 @@
 namespace kindred::node {
 namespace {
 
-constexpr uint64_t kRecountPauseUs = 50'000;
-constexpr char kNoLiveReplica[] =
-    "NOREPLICAS DBSIZE needs a read quorum of every partition; check RING MEMBERS";
-constexpr char kStillCounting[] =
-    "LOADING the replicas of some keys are still being copied or counted; retry later";
+/// Replicas that are busy with writes can be too far apart to be compared, so they are asked again.
+constexpr int kRoundsMax = 4;
+constexpr uint64_t kRoundPauseUs = 2000;
+constexpr uint64_t kCountingPauseUs = 50'000;
 
-/// The state of one DBSIZE, which its open surveys keep alive.
+/// The state of one DBSIZE, which its open survey keeps alive.
 class ClusterKeyCount : public std::enable_shared_from_this<ClusterKeyCount> {
  public:
   ClusterKeyCount(survey::Surveys& surveys, KeyCountPlan plan, uint64_t now_us,
-                  std::function<void(const Result<uint64_t>&)> done)
+                  std::function<void(const Result<PartitionCounts>&)> done)
       : surveys_(surveys),
         plan_(std::move(plan)),
         done_(std::move(done)),
         began_us_(now_us),
-        postponed_(plan_.quorums.size()) {
-    std::iota(postponed_.begin(), postponed_.end(), uint16_t{0});
-  }
+        counts_(plan_.quorums.size()) {}
 
-  /// Asks for the partitions that have not been counted yet, if there are any.
   void begin_round(uint64_t start_us) {
-    start_us_ = start_us;
-    is_redirected_ = false;
-    if (postponed_.empty()) {
-      done_(keys_);
-    } else if (start_us > began_us_ + plan_.counting_wait_us) {
-      fail(kStillCounting);
-    } else if (!ask(std::exchange(postponed_, {}))) {
-      fail(kNoLiveReplica);
+    ++rounds_;
+    is_counting_ = false;
+    deadline_us_ = start_us + uint64_t{plan_.timeout_ms} * 1000;
+    replicas_.assign(counts_.size(), {});
+    const bool is_local = std::ranges::all_of(plan_.quorums, &coordinator::ScanQuorum::is_local);
+    std::vector<NodeId> nodes = {surveys_.self()};
+    for (const survey::Peer& peer : surveys_.peers()) {
+      if (peer.is_up && !(is_local && peer.is_remote)) {
+        nodes.push_back(peer.id);
+      }
     }
+    survey_id_ = surveys_.ask(
+        {.topic = survey::Topic::kKeyCount,
+         .body = codec::encode(KeyCountRequest{plan_.database, is_local}),
+         .nodes = std::move(nodes),
+         .deadline_us = deadline_us_,
+         .send_at_us = start_us,
+         .repeat_us = std::min(survey::kDefaultRepeatUs, (deadline_us_ - start_us) / 4),
+         .on_answer = std::bind_front(&ClusterKeyCount::take, shared_from_this())},
+        std::bind_front(&ClusterKeyCount::end_round, shared_from_this()));
   }
 
  private:
-  struct Query {
-    NodeId holder = 0;
-    std::vector<uint16_t> partitions;
-    uint64_t survey_id = 0;
+  struct Replica {
+    NodeId node = 0;
+    bool is_in_site = false;
+    core::ReplicaCount count;
   };
 
-  uint64_t timeout_us() const { return uint64_t{plan_.timeout_ms} * 1000; }
-
-  NodeId holder_of(uint16_t partition) const {
-    std::vector<NodeId> owners = plan_.reachable_replicas(partition);
-    std::erase_if(owners, [this](NodeId owner) { return unresponsive_.contains(owner); });
-    if (owners.empty() || owners.size() < plan_.quorums[partition]) {
-      return 0;
+  bool take(NodeId from, std::string_view bytes, uint64_t /*now_us*/) {
+    auto answer = codec::decode<KeyCountAnswer>(bytes);
+    if (!answer || answer->epoch != plan_.epoch) {
+      return true;  // A flush or a move may separate its counts from the others.
     }
-    const auto counted =
-        std::ranges::find_if(owners, [this](NodeId owner) { return !counting_.contains(owner); });
-    return counted != owners.end() ? *counted : owners.front();
-  }
-
-  /// Returns false and sends nothing if a partition has too few responsive replicas.
-  bool ask(const std::vector<uint16_t>& partitions) {
-    std::map<NodeId, std::vector<uint16_t>> by_holder;
-    for (const uint16_t partition : partitions) {
-      by_holder[holder_of(partition)].push_back(partition);
+    is_counting_ |= answer->is_counting;
+    const bool is_in_site = std::ranges::none_of(
+        surveys_.peers(), [from](const auto& peer) { return peer.id == from && peer.is_remote; });
+    for (core::ReplicaCount& count : answer->replicas) {
+      const uint16_t partition = count.partition;
+      // A node answers each repetition of the request.
+      if (partition < counts_.size() &&
+          !std::ranges::contains(replicas_[partition], from, &Replica::node)) {
+        replicas_[partition].push_back({from, is_in_site, std::move(count)});
+        decide(partition);
+      }
     }
-    if (by_holder.contains(0)) {
-      return false;
-    }
-    for (const auto& [holder, asked] : by_holder) {
-      const auto query = open_.insert(open_.begin(), Query{holder, asked});
-      query->survey_id = surveys_.ask(
-          {.topic = survey::Topic::kKeyCount,
-           .body = codec::encode(KeyCountRequest{plan_.database, asked}),
-           .nodes = {holder},
-           .deadline_us = start_us_ + timeout_us(),
-           .send_at_us = start_us_,
-           .repeat_us = std::min(survey::kDefaultRepeatUs, timeout_us() / 4),
-           .on_send = [self = shared_from_this()](
-                          std::string*, uint64_t now_us) { self->redirect_if_late(now_us); }},
-          std::bind_front(&ClusterKeyCount::query_ended, shared_from_this(), query));
+    if (std::ranges::all_of(counts_, &std::optional<uint64_t>::has_value)) {
+      surveys_.cancel(survey_id_);
+      done_(counts_);
     }
     return true;
   }
 
-  /// A query for which no other replica is available stays with its original node.
-  void redirect_if_late(uint64_t now_us) {
-    if (now_us < start_us_ + timeout_us() / 2 || std::exchange(is_redirected_, true)) {
-      return;
-    }
-    for (const Query& query : open_) {
-      unresponsive_.insert(query.holder);
-    }
-    // ask() adds queries at the front, so this loop does not visit them.
-    for (auto query = open_.begin(); query != open_.end();) {
-      if (ask(query->partitions)) {
-        surveys_.cancel(query->survey_id);
-        query = open_.erase(query);
-      } else {
-        ++query;
+  void decide(uint16_t partition) {
+    const coordinator::ScanQuorum& quorum = plan_.quorums[partition];
+    for (const Replica& candidate : replicas_[partition]) {
+      size_t included = 0;
+      size_t in_site = 0;
+      for (const Replica& other : replicas_[partition]) {
+        if (other.node == candidate.node || candidate.count.includes(other.count)) {
+          ++included;
+          in_site += other.is_in_site ? 1 : 0;
+        }
+      }
+      if (included >= quorum.needed && in_site >= quorum.in_site) {
+        counts_[partition] = candidate.count.keys;
+        return;
       }
     }
   }
 
-  void query_ended(std::list<Query>::iterator ended, const survey::Answers& answers,
-                   uint64_t now_us) {
-    const Query query = std::move(*ended);
-    open_.erase(ended);
-    const auto keys =
-        answers.empty() ? std::nullopt : codec::decode<KeyCountAnswer>(answers.begin()->second);
-    if (!keys && now_us >= start_us_ + timeout_us()) {
-      return fail("NOQUORUM read R=1 answered=0 within " + std::to_string(plan_.timeout_ms) +
-                  " ms for some of the keys");
+  void end_round(const survey::Answers& /*answers*/, uint64_t now_us) {
+    const bool is_late = now_us >= deadline_us_;
+    if (is_late && std::ranges::none_of(counts_, &std::optional<uint64_t>::has_value)) {
+      done_(make_error("NOQUORUM read: too few replicas counted their keys within " +
+                       std::to_string(plan_.timeout_ms) + " ms; check RING MEMBERS"));
+    } else if (!is_late && is_counting_ && now_us < began_us_ + plan_.counting_wait_us) {
+      begin_round(now_us + kCountingPauseUs);
+    } else if (!is_late && rounds_ < kRoundsMax) {
+      begin_round(now_us + kRoundPauseUs);
+    } else {
+      done_(counts_);
     }
-    if (!keys) {  // The node has gone down.
-      unresponsive_.insert(query.holder);
-      return ask(query.partitions) ? void() : fail(kNoLiveReplica);
-    }
-    unresponsive_.erase(query.holder);
-    if (!keys->has_value()) {
-      counting_.insert(query.holder);
-      std::ranges::copy(query.partitions, std::back_inserter(postponed_));
-    }
-    keys_ += keys->value_or(0);
-    if (open_.empty()) {
-      begin_round(now_us + kRecountPauseUs);
-    }
-  }
-
-  void fail(std::string error) {
-    for (const Query& query : open_) {
-      surveys_.cancel(query.survey_id);
-    }
-    done_(make_error(std::move(error)));
   }
 
   survey::Surveys& surveys_;
   const KeyCountPlan plan_;
-  const std::function<void(const Result<uint64_t>&)> done_;
+  const std::function<void(const Result<PartitionCounts>&)> done_;
   const uint64_t began_us_;
-  uint64_t start_us_ = 0;       // When the current round began.
-  bool is_redirected_ = false;  // Whether the round has turned away from its slow nodes.
-  uint64_t keys_ = 0;
-  std::list<Query> open_;
-  std::set<NodeId> unresponsive_;
-  std::set<NodeId> counting_;        // The nodes that have answered that they are still counting.
-  std::vector<uint16_t> postponed_;  // The partitions that are left to the next round.
+  PartitionCounts counts_;
+  int rounds_ = 0;
+  // These describe the current round.
+  uint64_t survey_id_ = 0;
+  uint64_t deadline_us_ = 0;
+  bool is_counting_ = false;
+  std::vector<std::vector<Replica>> replicas_;  // For each partition, those that have answered.
 };
 
 }  // namespace
 
 void count_cluster_keys(survey::Surveys& surveys, KeyCountPlan plan, uint64_t now_us,
-                        std::function<void(const Result<uint64_t>&)> done) {
+                        std::function<void(const Result<PartitionCounts>&)> done) {
   std::make_shared<ClusterKeyCount>(surveys, std::move(plan), now_us, std::move(done))
       ->begin_round(now_us);
 }

@@ -6,38 +6,44 @@
 #include <vector>
 
 #include "replication/base/result.h"
+#include "replication/coordinator/read/scanner.h"
+#include "replication/core/replicas/local_replicas.h"
 #include "replication/keyspace/full_key.h"
 #include "replication/survey/surveys.h"
 
 namespace kindred::node {
 
-/// Asks a node how many keys it has in some partitions of a database (survey topic kKeyCount).
+/// Asks a node to count the keys of a database in all its replicas (survey topic kKeyCount).
 struct KeyCountRequest {
   DatabaseId database = 0;
-  std::vector<uint16_t> partitions;
+  bool is_local = false;  // See ScanQuorum.
 
-  static void fields(auto& io, auto& self) { io(self.database, self.partitions); }
+  static void fields(auto& io, auto& self) { io(self.database, self.is_local); }
 };
-/// The number of live keys, or nothing if the node is still copying or counting them.
-using KeyCountAnswer = std::optional<uint64_t>;
+
+struct KeyCountAnswer {
+  uint64_t epoch = 0;        // Of the cluster configuration under which the keys were counted.
+  bool is_counting = false;  // True if the node has started recently, and will soon know more.
+  std::vector<core::ReplicaCount> replicas = {};
+
+  static void fields(auto& io, auto& self) { io(self.epoch, self.is_counting, self.replicas); }
+};
 
 struct KeyCountPlan {
   DatabaseId database = 0;
-  /// For each partition, how many of its replicas must be reachable. With fewer, the others could
-  /// be accepting writes, so the count fails as a scan would.
-  std::vector<uint8_t> quorums;
-  /// Returns a partition's live replicas in order of preference.
-  std::function<std::vector<NodeId>(uint16_t partition)> reachable_replicas;
+  uint64_t epoch = 0;
+  std::vector<coordinator::ScanQuorum> quorums;  // For each partition.
   uint32_t timeout_ms = 0;
-  /// How long to keep asking while the replicas of a partition have not counted their keys.
+  /// How long to keep asking while nodes are counting their keys after a restart.
   uint64_t counting_wait_us = 0;
 };
 
-/// Implements DBSIZE by adding up the live keys of one replica of each partition. If a node goes
-/// down or does not answer within half the timeout, other replicas are asked instead. If a
-/// partition cannot be counted in time, the result is an error reply rather than a partial count.
-/// `done` may be called during this call.
+/// The number of live keys in each partition, or nothing if only a scan can tell.
+using PartitionCounts = std::vector<std::optional<uint64_t>>;
+
+/// Implements DBSIZE. It accepts the count of a replica that holds all writes of a read quorum, and
+/// therefore every acknowledged write (docs/design/requests.md). The error is a reply.
 void count_cluster_keys(survey::Surveys& surveys, KeyCountPlan plan, uint64_t now_us,
-                        std::function<void(const Result<uint64_t>&)> done);
+                        std::function<void(const Result<PartitionCounts>&)> done);
 
 }  // namespace kindred::node

@@ -143,22 +143,6 @@ ViewPublisher::LiveMembers ViewPublisher::live_members() const {
   return members;
 }
 
-std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
-  const LiveMembers members = live_members();
-  const std::span<const NodeId> owners = channel_.cluster_config()->serving_replicas(partition);
-  const LiveMembers local = in_own_site(members);
-  std::vector<NodeId> reachable;
-  for (const std::vector<NodeId>* wanted : {&local.preferred, &members.preferred, &members.live}) {
-    for (const NodeId owner : owners) {
-      const bool is_new = std::find(reachable.begin(), reachable.end(), owner) == reachable.end();
-      if (is_new && std::find(wanted->begin(), wanted->end(), owner) != wanted->end()) {
-        reachable.push_back(owner);
-      }
-    }
-  }
-  return reachable;
-}
-
 /// The results are sorted, so that all nodes of the data centre list them in the same order.
 ViewPublisher::LiveMembers ViewPublisher::in_own_site(LiveMembers members) const {
   for (std::vector<NodeId>* nodes : {&members.preferred, &members.live}) {

@@ -27,10 +27,6 @@ class ViewPublisher {
   std::shared_ptr<const worker::ClusterView> reset();
   /// Publishes the members' statuses, and the view if it has changed.
   void refresh();
-  /// Returns the live nodes that store the partition. Nodes that are still copying their data come
-  /// last, because their key counts may be incomplete. So do drained nodes. Of the others, those in
-  /// this data centre come first.
-  std::vector<NodeId> reachable_replicas(uint16_t partition);
 
  private:
   struct LiveMembers {

@@ -13,6 +13,12 @@ namespace {
 constexpr char kCleaningUp[] = "remove unneeded backup files";
 constexpr char kDiskAdvice[] = "; check that disk and retry";
 
+/// Returns false if the pause was disturbed.
+bool end_pause(worker::Worker& worker) {
+  worker.hub().gate().release_divisible_writes();
+  return worker.driver()->shard().resume_procedures();
+}
+
 }  // namespace
 
 struct BackupSteps::Job {
@@ -33,8 +39,11 @@ void BackupSteps::perform(snapshot::Step step, const snapshot::Plan& plan, const
   switch (step) {
     case snapshot::Step::kPrepare:
       return prepare(plan, done);
-    case snapshot::Step::kPause:
+    case snapshot::Step::kHold:
       job_->paused_us = job_->paused_us != 0 ? job_->paused_us : io::Loop::mono_us();
+      return poll_workers(
+          [](worker::Worker& worker) { return worker.hub().gate().hold_divisible_writes(); }, done);
+    case snapshot::Step::kPause:
       return poll_shards([nodes = plan.participants](
                              shard::Shard& shard) { return shard.pause_procedures(nodes); },
                          done);
@@ -110,10 +119,14 @@ void BackupSteps::prepare(const snapshot::Plan& plan, const Done& done) {
 
 void BackupSteps::poll_shards(const std::function<bool(shard::Shard&)>& condition,
                               const Done& done) {
+  poll_workers([condition](worker::Worker& worker) { return condition(worker.driver()->shard()); },
+               done);
+}
+
+void BackupSteps::poll_workers(const std::function<bool(worker::Worker&)>& condition,
+                               const Done& done) {
   context_.workers.gather<bool>(
-      [condition](worker::Worker& worker, const auto& answer) {
-        answer(condition(worker.driver()->shard()));
-      },
+      [condition](worker::Worker& worker, const auto& answer) { answer(condition(worker)); },
       [done](const std::vector<bool>& answers) {
         using Status = snapshot::StepResult::Status;
         done({std::count(answers.begin(), answers.end(), false) == 0 ? Status::kDone
@@ -135,10 +148,10 @@ void BackupSteps::capture(const Done& done) {
 
 void BackupSteps::resume(const Done& done) {
   last_pause_ms_ = (io::Loop::mono_us() - job_->paused_us) / 1000;
-  const auto was_intact = [is_behind = job_->is_behind](shard::Shard& shard) {
-    return shard.resume_procedures() || is_behind;
+  const auto was_intact = [is_behind = job_->is_behind](worker::Worker& worker) {
+    return end_pause(worker) || is_behind;
   };
-  poll_shards(was_intact, [done](const snapshot::StepResult& result) {
+  poll_workers(was_intact, [done](const snapshot::StepResult& result) {
     done(result.status == snapshot::StepResult::Status::kDone
              ? result
              : snapshot::StepResult::failure(
@@ -194,8 +207,7 @@ void BackupSteps::abandon(bool keeps_part) {
     return;
   }
   job->writer.cancel();
-  context_.workers.post_to_all(
-      [](worker::Worker& worker) { worker.driver()->shard().resume_procedures(); });
+  context_.workers.post_to_all([](worker::Worker& worker) { end_pause(worker); });
   remove_later(job->checkpoint);
   if (!keeps_part) {
     checkpoints_.run_or_warn(kCleaningUp, [job] { return job->writer.discard(); });

@@ -49,6 +49,7 @@ class BackupSteps final : public snapshot::LocalSteps {
   void confirm(const snapshot::Plan& plan, const Done& done);
   /// Reports kDone if `condition` holds for every shard, and otherwise kUnfinished.
   void poll_shards(const std::function<bool(shard::Shard&)>& condition, const Done& done);
+  void poll_workers(const std::function<bool(worker::Worker&)>& condition, const Done& done);
   /// Removes a directory on the checkpoint thread, and logs any error.
   void remove_later(const std::string& path);
 

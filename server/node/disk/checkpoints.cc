@@ -28,13 +28,14 @@ std::string checkpoint_name_at(uint64_t now_ms) {
 // acknowledged write. A change to a dirty record is there as a log entry, which a restore applies.
 void Checkpoints::create(const std::string& target, const Done& done,
                          const std::function<void()>& captured) {
-  sources_.after_pending_writes([=, this] { write_checkpoint(target, done, captured); });
+  const uint64_t time_ms = context_.workers.main().state().refresh_now().cluster_ms;
+  sources_.after_pending_writes([=, this] { write_checkpoint(target, time_ms, done, captured); });
 }
 
-void Checkpoints::write_checkpoint(const std::string& target, const Done& done,
+void Checkpoints::write_checkpoint(const std::string& target, uint64_t time_ms, const Done& done,
                                    const std::function<void()>& captured) {
   backup::CheckpointFiles files{
-      storage_.engine_name(), sources_.node_record(), sources_.libraries_file(), {}};
+      storage_.engine_name(), sources_.node_record(), sources_.libraries_file(), {}, time_ms};
   auto write = [=, this]() mutable {
     bool has_notified = false;
     const auto notify = [&] {

@@ -59,7 +59,7 @@ class Checkpoints {
   const metrics::SaveMetrics& metrics() const { return saves_; }
 
  private:
-  void write_checkpoint(const std::string& target, const Done& done,
+  void write_checkpoint(const std::string& target, uint64_t time_ms, const Done& done,
                         const std::function<void()>& captured);
   void create_saved(const std::string& target, const Done& done);
   uint32_t ended_migrations() const;

@@ -14,7 +14,26 @@ namespace {
 constexpr uint64_t kReportLifetimeUs = 500'000;
 constexpr uint64_t kReportSurveyUs = 1'000'000;
 constexpr uint64_t kCountingWaitUs = 60'000'000;
-constexpr uint64_t kRecountWaitUs = 500'000;
+
+/// A scan of some hash slots reads all their layers, so it replaces the counts of them all.
+session::KeyCount sum_of(const PartitionCounts& counts, const KeyPartitions& partitions) {
+  session::KeyCount sum;
+  for (PartitionIndex first = 0; first < partitions.slot_partitions(); ++first) {
+    uint64_t keys = 0;
+    bool is_counted = true;
+    for (uint32_t layer = 0; layer < partitions.layers(); ++layer) {
+      const std::optional<uint64_t>& count = counts[partitions.in_layer(first, layer)];
+      keys += count.value_or(0);
+      is_counted &= count.has_value();
+    }
+    if (is_counted) {
+      sum.keys += keys;
+    } else {
+      sum.uncounted.emplace_back(partitions.slots_of(first).first, partitions.slots_of(first).last);
+    }
+  }
+  return sum;
+}
 
 }  // namespace
 
@@ -40,23 +59,26 @@ void ClusterReporter::ask_all(worker::Requester requester, survey::Topic topic, 
                name_nodes);
 }
 
-void ClusterReporter::count_keys(DatabaseId database,
-                                 std::function<void(const Result<uint64_t>&)> done) {
-  const auto cluster = membership_.cluster_config();
-  worker::ShardDriver* driver = context_.workers.main().driver();
-  std::vector<uint8_t> quorums;
-  if (driver != nullptr) {
-    quorums = driver->shard().scan_quorums(database);
+void ClusterReporter::count_keys(worker::Requester requester, DatabaseId database) {
+  const auto reply = [this, requester](const session::KeyCount& count) {
+    count.uncounted.empty()
+        ? context_.workers.reply(requester, &session::SessionHub::number_done, count.keys)
+        : context_.workers.reply(requester, &session::SessionHub::text_done, codec::encode(count));
+  };
+  worker::Worker& worker = context_.workers.main();
+  if (worker.driver() == nullptr || worker.driver()->shard().replicas().size() == 0) {
+    return reply({.uncounted = {{0, kSlotCount - 1}}});
   }
-  // The shard may not have heard of new partitions yet.
-  quorums.resize(cluster != nullptr ? cluster->ring.partition_count() : 0, 1);
-  // The recount after a key migration can take minutes, so DBSIZE soon gives up and scans instead.
-  const bool may_recount = cluster != nullptr && cluster->placement() != 0;
-  count_cluster_keys(
-      surveys_,
-      {database, std::move(quorums), std::bind_front(&ViewPublisher::reachable_replicas, &views_),
-       context_.config->request_timeout_ms, may_recount ? kRecountWaitUs : kCountingWaitUs},
-      io::Loop::mono_us(), std::move(done));
+  const shard::Shard& shard = worker.driver()->shard();
+  const auto add_up = [this, requester, reply, partitions = shard.cluster().partitions()](
+                          const Result<PartitionCounts>& counts) {
+    counts ? reply(sum_of(*counts, partitions))
+           : context_.workers.reply_status(requester, make_error(counts.error()));
+  };
+  count_cluster_keys(surveys_,
+                     {database, shard.cluster().epoch, shard.scan_quorums(database),
+                      context_.config->request_timeout_ms, kCountingWaitUs},
+                     io::Loop::mono_us(), add_up);
 }
 
 void ClusterReporter::answer(const Request& request) {

@@ -8,7 +8,8 @@
 
 #include "replication/health/cluster_health.h"
 #include "replication/membership/membership.h"
-#include "server/node/cluster/view_publisher.h"
+#include "server/node/cluster/tls_roster.h"
+#include "server/node/node_context.h"
 #include "server/report/cluster_report.h"
 
 namespace kindred::node {
@@ -23,15 +24,10 @@ class ClusterReporter {
     bool with_partitions = false;
   };
 
-  ClusterReporter(const NodeContext& context, survey::Surveys& surveys, ViewPublisher& views,
+  ClusterReporter(const NodeContext& context, survey::Surveys& surveys,
                   const membership::Membership& membership, const health::ClusterHealth& health,
                   const TlsRoster& tls)
-      : context_(context),
-        surveys_(surveys),
-        views_(views),
-        membership_(membership),
-        health_(health),
-        tls_(tls) {}
+      : context_(context), surveys_(surveys), membership_(membership), health_(health), tls_(tls) {}
 
   /// Implements RING REPORT. It passes the encoded reply to the requester's text_done() within
   /// about a second. Requests share one survey and its result, so the cost to the cluster does not
@@ -39,7 +35,8 @@ class ClusterReporter {
   void answer(const Request& request);
   /// Puts a question to all nodes, and passes the result to the requester's survey_done().
   void ask_all(worker::Requester requester, survey::Topic topic, std::string body);
-  void count_keys(DatabaseId database, std::function<void(const Result<uint64_t>&)> done);
+  /// See NodeService::count_keys().
+  void count_keys(worker::Requester requester, DatabaseId database);
 
  private:
   bool is_report_current() const;
@@ -49,7 +46,6 @@ class ClusterReporter {
 
   const NodeContext& context_;
   survey::Surveys& surveys_;
-  ViewPublisher& views_;
   const membership::Membership& membership_;
   const health::ClusterHealth& health_;
   const TlsRoster& tls_;

@@ -227,18 +227,26 @@ void LocalReporter::answer_key_count(std::string_view request, const survey::Res
   }
   context_.workers.gather<KeyCountAnswer>(
       [asked](worker::Worker& worker, const auto& answer) {
-        worker::ShardDriver* driver = worker.driver();
-        answer(driver != nullptr
-                   ? driver->shard().replicas().count_live_keys(asked->database, asked->partitions,
-                                                                worker.state().now.cluster_ms)
-                   : std::nullopt);
-      },
-      [respond](const std::vector<KeyCountAnswer>& counts) {
-        KeyCountAnswer sum = 0;
-        for (const KeyCountAnswer& keys : counts) {
-          sum = sum && keys ? std::optional(*sum + *keys) : std::nullopt;
+        if (worker.driver() == nullptr || worker.driver()->shard().replicas().size() == 0) {
+          return answer(KeyCountAnswer{});
         }
-        respond(codec::encode(sum));
+        shard::Shard& shard = worker.driver()->shard();
+        shard.count_keys(
+            asked->database, asked->is_local, worker.state().now,
+            [&shard, answer](std::vector<core::ReplicaCount> counts) {
+              answer(KeyCountAnswer{shard.cluster().epoch, shard.replicas().uncounted() != 0,
+                                    std::move(counts)});
+            });
+      },
+      [respond](const std::vector<KeyCountAnswer>& parts) {
+        KeyCountAnswer all{parts.front().epoch};
+        for (const KeyCountAnswer& part : parts) {
+          all.is_counting |= part.is_counting;
+          if (part.epoch == all.epoch) {
+            all.replicas.insert(all.replicas.end(), part.replicas.begin(), part.replicas.end());
+          }
+        }
+        respond(codec::encode(all));
       });
 }
 

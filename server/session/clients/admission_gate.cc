@@ -8,8 +8,10 @@
 #include <vector>
 
 #include "replication/base/assert.h"
+#include "server/scripting/shared_catalog.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
+#include "server/session/procedures/routing.h"
 #include "server/session/procedures/worker_scripts.h"
 
 namespace kindred::session {
@@ -49,6 +51,56 @@ bool holds_for_any_command(Session& session, const commands::CommandSpec& spec,
     });
   }
   return holds;
+}
+
+bool writes_keys(const commands::CommandSpec& spec) {
+  return spec.has(commands::CommandFlag::kWrite) && is_on_keys(spec);
+}
+
+/// Returns whether the request writes several keys, and runs key by key if they are sloppy or
+/// local.
+bool is_divisible(Session& session, const commands::CommandSpec& spec,
+                  std::span<const std::string_view> args) {
+  size_t keys = 0;
+  return holds_for_any_command(session, spec, args, [&](const auto& command, const auto& words) {
+    if (writes_keys(command) && is_per_key(command) && command.accepts_arg_count(words.size())) {
+      commands::for_each_key(command, words, [&](size_t) { ++keys; });
+    }
+    return keys > 1;
+  });
+}
+
+bool runs_divisible_write(Session& session) {
+  const ReplySlots& slots = session.replies().slots();
+  for (uint32_t i = 0; i < slots.size(); ++i) {
+    if (const ReplySlot& slot = slots.at(slots.head() + i); slot.is_divisible && !slot.ready) {
+      return true;
+    }
+  }
+  Transaction& queue = session.transaction();
+  if (queue.running() && session.account().is_divisible) {
+    for (size_t i = queue.position(); i < queue.size(); ++i) {
+      if (writes_keys(queue.spec_of(i)) && queue.result_of(i).reply.size() == 0) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+/// Returns whether the request depends on the function libraries. A call on a mergeable counter is
+/// exempt, because it must work without a majority.
+bool needs_libraries(Session& session, const commands::CommandSpec& spec,
+                     std::span<const std::string_view> args) {
+  return holds_for_any_command(session, spec, args, [&](const auto& command, const auto& words) {
+    if (command.id == commands::CommandId::kFcall || command.id == commands::CommandId::kFcallRo) {
+      return command.accepts_arg_count(words.size()) && session.hub().gateway().ready() &&
+             !footprint_of(session, command, words).only_merges;
+    }
+    return command.waits_for_all && session.hub().gateway().ready() &&
+           (command.name == "function|list" || command.name == "function|dump" ||
+            command.name == "function|load");
+  });
 }
 
 bool may_add_data(const commands::CommandSpec& spec, std::span<const std::string_view>) {
@@ -172,8 +224,20 @@ AdmissionGate::Verdict AdmissionGate::screen(Session& session, const commands::C
   if (spec == nullptr) {
     return {};
   }
+  const bool starts = !session.transaction().queueing() || spec->id == commands::CommandId::kExec;
+  Account& account = session.account();
+  account.is_divisible =
+      starts && (spec->keys.first != spec->keys.last || spec->id == commands::CommandId::kExec) &&
+      is_divisible(session, *spec, args);
+  const Verdict libraries =
+      starts && needs_libraries(session, *spec, args) ? check_libraries(account) : Verdict();
+  if (libraries.waits || (holds_divisible_writes_ && account.is_divisible)) [[unlikely]] {
+    wait(account, Need::kPauseEnd);
+    return {.waits = true};
+  }
   const bool writes = spec->has(commands::CommandFlag::kWrite) && !session.transaction().queueing();
   Verdict verdict = writes ? check_storage() : Verdict();
+  verdict.lacks_libraries = libraries.lacks_libraries;
   const health::MemoryPressure pressure = hub_.counters().cluster_pressure(hub_.settings().cache);
   if (pressure != health::MemoryPressure::kNone && !verdict.waits) [[unlikely]] {
     verdict.waits = waits_for_eviction(session, *spec, args, pressure);
@@ -184,6 +248,22 @@ AdmissionGate::Verdict AdmissionGate::screen(Session& session, const commands::C
     wait(session.account(), Need::kRoomForWrites);
   }
   return verdict;
+}
+
+/// The lease need only have been valid at some time since the request arrived, so a slow renewal
+/// serves the requests that have waited for it.
+AdmissionGate::Verdict AdmissionGate::check_libraries(Account& account) {
+  scripting::LibraryLease& lease = hub_.scripts().catalog().lease();
+  const uint64_t now_us = hub_.service().precise_us();
+  const uint64_t since_us = account.awaits_libraries_us != 0 ? account.awaits_libraries_us : now_us;
+  const bool is_valid = lease.covers(since_us);
+  const bool has_failed = !is_valid && lease.has_failed_after(since_us);
+  if (!has_failed && lease.begin_renewal(now_us)) {
+    hub_.service().check_libraries();
+  }
+  const bool waits = !is_valid && !has_failed;
+  account.awaits_libraries_us = waits ? since_us : 0;
+  return {.waits = waits, .lacks_libraries = has_failed};
 }
 
 /// A write waits while the storage queue is full, and fails if the storage engine then makes no
@@ -211,6 +291,12 @@ Result<> AdmissionGate::enforce(Verdict verdict, Session& session,
   if (const char* error = verdict.is_full ? no_room_error(session.hub()) : nullptr;
       error != nullptr && is_denied_when_full(session, spec, args)) {
     return make_error(error);
+  }
+  // A load fails later, with the error of all changes of the libraries.
+  if (verdict.lacks_libraries && !spec.has(commands::CommandFlag::kWrite)) {
+    return make_error(
+        "NOREPLICAS this node reaches too few members to know whether its function libraries are "
+        "current; nothing was applied, check RING MEMBERS");
   }
   if (verdict.is_disk_stalled) {
     return make_error(
@@ -310,6 +396,8 @@ bool AdmissionGate::take_operations(Account& account, Need lane) {
 
 void AdmissionGate::start(Account& account, ReplySlot& slot) {
   slot.credit = {account.next.memory, std::exchange(account.next.transfer, 0)};
+  slot.is_divisible = account.is_divisible &&
+                      (slot.spec->id == commands::CommandId::kExec || writes_keys(*slot.spec));
   account.running.memory += slot.credit.memory;
   account.running.transfer += slot.credit.transfer;
   running_memory_ += slot.credit.memory;
@@ -322,6 +410,7 @@ void AdmissionGate::advance(Account& account) {
 }
 
 void AdmissionGate::finish(Account& account, ReplySlot& slot) {
+  slot.is_divisible = false;
   if (slot.credit.memory != 0 || slot.credit.transfer != 0) {
     give_back(account, std::exchange(slot.credit, {}));
   }
@@ -612,6 +701,19 @@ void AdmissionGate::pause(uint64_t until_ms, bool only_writes) {
 
 void AdmissionGate::end_pause() {
   pause_ends_ms_ = 0;
+  release(Need::kPauseEnd);
+}
+
+bool AdmissionGate::hold_divisible_writes() {
+  holds_divisible_writes_ = true;
+  bool is_running = false;
+  hub_.sessions().for_each([&](Session& session) { is_running |= runs_divisible_write(session); },
+                           /*with_closed=*/true);
+  return !is_running;
+}
+
+void AdmissionGate::release_divisible_writes() {
+  holds_divisible_writes_ = false;
   release(Need::kPauseEnd);
 }
 

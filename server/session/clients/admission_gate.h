@@ -35,7 +35,7 @@ enum class Need : uint8_t {
   kTransfer,       // Credit::transfer.
   kMemory,         // Credit::memory.
   kRoomForWrites,  // A shorter storage queue, or less live data.
-  kPauseEnd,       // The end of CLIENT PAUSE.
+  kPauseEnd,       // The end of CLIENT PAUSE, of a backup's hold, or of a check of the libraries.
   kNextIteration,  // The session has yielded to other clients.
   kNothing,
 };
@@ -74,6 +74,10 @@ struct Account
   /// The bytes that were written to the socket but have not reached the client yet.
   size_t undelivered_bytes = 0;
 
+  /// Whether the latest request writes several keys, and may do so key by key.
+  bool is_divisible = false;
+  uint64_t awaits_libraries_us = 0;  // When the next command began to wait for the LibraryLease.
+
   // These are monotonic times, or 0 if the event has not happened.
   uint64_t over_soft_limit_ms = 0;  // When the output exceeded the soft limit.
   uint64_t awaits_eviction_ms = 0;  // When the next command began to wait because of `maxmemory`.
@@ -109,9 +113,12 @@ class AdmissionGate {
     bool waits = false;
     bool is_full = false;          // See no_room_error().
     bool is_disk_stalled = false;  // The request writes, and the storage engine makes no progress.
+    bool lacks_libraries = false;  // The request uses function libraries that may be out of date.
+
+    bool may_refuse() const { return is_full || is_disk_stalled || lacks_libraries; }
   };
-  /// Applies CLIENT PAUSE, the limit on the storage queue and `maxmemory` to a request that has not
-  /// been validated yet. `spec` is null for an unknown command.
+  /// Applies pauses, the limit on the storage queue and `maxmemory` to a request that has not been
+  /// validated yet. `spec` is null for an unknown command.
   [[nodiscard]] Verdict screen(Session& session, const commands::CommandSpec* spec,
                                std::span<const std::string_view> args);
   /// Fails with the error reply if the verdict refuses a valid request.
@@ -173,6 +180,12 @@ class AdmissionGate {
   bool is_paused() const { return pause_ends_ms_ != 0; }
   uint64_t pause_ends_ms() const { return pause_ends_ms_; }
 
+  /// Delays the requests that may write key by key, such as MSET and EXEC, for a backup. The
+  /// leaders cannot do that, because they do not see such a request as a whole. Returns true if
+  /// none is still running.
+  bool hold_divisible_writes();
+  void release_divisible_writes();
+
  private:
   using Waiters = boost::intrusive::list<Account, boost::intrusive::constant_time_size<false>>;
 
@@ -185,6 +198,7 @@ class AdmissionGate {
   void grant_transfer(Account& account, size_t bytes);
   void give_back(Account& account, Credit credit);
   Verdict check_storage();
+  Verdict check_libraries(Account& account);
   void enforce_output_limit(Session& session);
   bool is_patience_over(uint64_t now_ms) const;
   void resume_writers();
@@ -209,6 +223,7 @@ class AdmissionGate {
   uint64_t writers_resumed_ms_ = 0;
   uint64_t pause_ends_ms_ = 0;
   bool pauses_only_writes_ = false;
+  bool holds_divisible_writes_ = false;
 };
 
 }  // namespace kindred::session

@@ -158,6 +158,7 @@ struct ReplySlot {
   uint32_t counted_times = 0;  // The result of HotKeys::sample() for `counted_keys`.
   Credit credit;
   bool returns_data = false;  // Whether the size of the reply predicts that of later ones.
+  bool is_divisible = false;  // Whether it is in flight as part of an Account::is_divisible.
   std::string shown;          // The arguments, saved for SLOWLOG while the command is in flight.
   /// Bytes that the handler saves until the reply is written, such as the key name or the encoded
   /// request.

@@ -4,6 +4,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "replication/keyspace/keyspace.h"
@@ -33,6 +34,15 @@ struct TransferSummary {
   NodeId source = 0;  // The node that data is currently read from, or 0 for none.
   uint64_t keys = 0;  // The keys transferred so far.
   uint64_t bytes = 0;
+};
+
+/// The result of counting a database's keys.
+struct KeyCount {
+  uint64_t keys = 0;
+  /// The first and last hash slot of each range that `keys` omits, and that must be scanned.
+  std::vector<std::pair<uint16_t, uint16_t>> uncounted = {};
+
+  static void fields(auto& io, auto& self) { io(self.keys, self.uncounted); }
 };
 
 /// One member's result of RING BACKUP.

@@ -23,6 +23,7 @@
 #include "server/session/service/admin_requests.h"
 
 namespace kindred::catalog {
+class Catalog;
 struct CatalogUpdate;
 }  // namespace kindred::catalog
 
@@ -72,7 +73,7 @@ class NodeService {
   /// Records the use of a key for the eviction policy. There is no completion.
   virtual void note_use(uint16_t partition, const KeyUse& use) = 0;
   /// Counts a database's live keys across the cluster, for DBSIZE. Completes with number_done(), or
-  /// with status_done() if some partitions could not be counted.
+  /// with an encoded KeyCount in text_done() if some must be scanned. Errors go to status_done().
   virtual void count_keys(ClientToken token, DatabaseId database) = 0;
   /// Lists up to `limit` live keys that this node stores in a hash slot. Completes with
   /// keys_done().
@@ -158,10 +159,17 @@ class NodeService {
   virtual void publish_changes(notifications::Changes changes) = 0;
   /// Saves a SCRIPT LOAD or SCRIPT FLUSH in the background, and sends it to the other nodes.
   virtual void replicate_scripts(const catalog::CatalogUpdate& update) = 0;
-  /// Replicates a local change of the function libraries to the other nodes. status_done() is
-  /// called once the live members have applied the change and a majority has saved it.
-  virtual void replicate_libraries(ClientToken token,
-                                   std::shared_ptr<const catalog::CatalogUpdate> update) = 0;
+  /// Completes with status_done(), which fails unless all members have saved this node's last
+  /// SCRIPT FLUSH.
+  virtual void confirm_script_flush(ClientToken token) = 0;
+  /// Validates and applies a change of the function libraries. The error is a reply.
+  using LibraryChange = std::function<Result<catalog::CatalogUpdate>(catalog::Catalog&)>;
+  /// Runs `change` on up-to-date libraries while no other node changes them, and replicates the
+  /// result. Completes with status_done().
+  virtual void change_libraries(ClientToken token, LibraryChange change) = 0;
+  /// Renews the catalog's LibraryLease, or records the failure there. The sessions of all workers
+  /// that wait for Need::kPauseEnd then try again. There is no completion.
+  virtual void check_libraries() = 0;
   /// SHUTDOWN: starts an orderly stop of the process.
   virtual void shut_down() = 0;
 

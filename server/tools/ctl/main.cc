@@ -513,7 +513,7 @@ class CommandLine {
            "Unpack here (default: $TMPDIR or /var/tmp).");
     option(restore, "--plugin", "FILE", plugin_, "Load the storage engine that wrote the backup.");
     restore->add_flag("--unchecked", restore_.is_unchecked,
-                      "Go on without missing or damaged parts.");
+                      "Accept missing, damaged or mismatched parts.");
   }
 
   void add_import_and_export() {

@@ -180,7 +180,6 @@ Command with_words(Command command, const std::string& text) {
   return command;
 }
 
-// DBSIZE would be cheaper, but it counts one replica of each partition, which may lag.
 bool has_keys(RetryingClient& target) {
   bool found = false;
   for (unsigned database = 0; database < kDatabases && !found; ++database) {

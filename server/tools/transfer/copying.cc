@@ -113,7 +113,7 @@ class KeyReader {
         }
         break;
       }
-      // Include the database even if DBSIZE is 0, because Kindred counts a replica that may lag.
+      // Include the database even if DBSIZE is 0, because Kindred 1.0 counts a lagging replica.
       databases.push_back(database);
       if (!selected) {
         break;

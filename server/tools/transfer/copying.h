@@ -25,7 +25,7 @@ bool has_all_writes(RetryingClient& kindred);
 inline constexpr char kAwaitingWritesNotice[] =
     "Waiting until the replicas have received the writes that they missed. --partial skips this.";
 
-/// Returns the databases that have keys. Unlike DBSIZE, it sees every acknowledged write.
+/// Returns the databases that have keys.
 /// `continues` is called after each page.
 std::set<uint64_t> scan_for_databases(RetryingClient& kindred,
                                       const std::function<bool()>& continues);

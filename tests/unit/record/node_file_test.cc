@@ -128,6 +128,15 @@ TEST(NodeFileTest, AClusterOfKindred010IsConverted) {
   EXPECT_EQ(decoded, expected);
 }
 
+TEST(NodeFileTest, AClusterOfKindred10GetsTheOldestSupportedProtocol) {
+  ClusterConfig cluster = small_cluster();
+  cluster.protocol_version = 9;
+  ClusterConfig decoded;
+  ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
+  cluster.protocol_version = kSupportedProtocols.oldest;
+  EXPECT_EQ(decoded, cluster);
+}
+
 TEST(NodeFileTest, AnOlderClusterIsRefused) {
   ClusterConfig decoded;
   std::string bytes = cluster_of_kindred_010();

@@ -190,7 +190,7 @@ TEST_F(PeerLinksTest, ALinkThatStallsMidFrameReconnects) {
 TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   FrameHeader header;
   header.kind = FrameKind::kHello;
-  header.version = 7;  // Kindred 0.10 sends this.
+  header.version = 9;  // Kindred 1.0 sends this.
   std::string frame(kFrameHeaderBytes, '\0');
   seal_frame(header, frame.data());
   Timer again(loop_, [&] {
@@ -201,7 +201,8 @@ TEST_F(PeerLinksTest, AnotherProtocolVersionIsRefusedAndLoggedOnce) {
   run_until([&] { return b_.links->metrics().rejected_frames >= 3; });
   ASSERT_EQ(b_.rejections.size(), 1U);
   EXPECT_TRUE(b_.rejections[0].starts_with(
-      "the peer uses protocol version 7 and this node supports version"));
+      "the peer uses protocol version 9 and this node supports version"));
+  EXPECT_TRUE(b_.rejections[0].contains("the upgrade to 2.0 is one stop of all nodes"));
   EXPECT_TRUE(b_.frames.empty());
 }
 
@@ -211,7 +212,7 @@ TEST_F(PeerLinksTest, PeersNeedOnlyOneProtocolVersionInCommon) {
   b_.links->set_hello({2, b_.address, 0, membership::kSupportedProtocols.oldest - 1});
   b_.send(a_, "from an earlier release");
   run_until([&] { return !b_.frames.empty() && !a_.rejections.empty(); });
-  EXPECT_TRUE(a_.rejections[0].ends_with("upgrade the peer"));
+  EXPECT_TRUE(a_.rejections[0].starts_with("the peer uses protocol version"));
   EXPECT_TRUE(a_.frames.empty());
 }
 

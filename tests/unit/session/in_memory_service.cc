@@ -7,9 +7,11 @@
 #include "replication/membership/changes/key_edits.h"
 #include "replication/types/collections/elements.h"
 #include "server/commands/common/key_call.h"
+#include "server/scripting/shared_catalog.h"
 #include "server/session/hub.h"
 #include "server/session/procedures/command_runner.h"
 #include "server/session/procedures/key_access.h"
+#include "server/session/procedures/worker_scripts.h"
 
 namespace kindred {
 
@@ -233,6 +235,11 @@ void InMemoryService::count_keys(ClientToken token, DatabaseId database) {
            entry.second.key.full_state().has_live_sibling(now_ms_);
   });
   hub_.number_done(token, static_cast<uint64_t>(living));
+}
+
+void InMemoryService::change_libraries(ClientToken token, LibraryChange change) {
+  const Result<catalog::CatalogUpdate> update = hub_.scripts().catalog().with_lock(change);
+  hub_.status_done(token, update ? Result<>() : make_error(update.error()));
 }
 
 void InMemoryService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {

@@ -89,10 +89,9 @@ class InMemoryService final : public session::NodeService {
   void announce(notifications::PollQuery query) override;
   void publish_changes(notifications::Changes changes) override;
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
-  void replicate_libraries(ClientToken token,
-                           std::shared_ptr<const catalog::CatalogUpdate>) override {
-    hub_.status_done(token, {});
-  }
+  void confirm_script_flush(ClientToken token) override { hub_.status_done(token, {}); }
+  void change_libraries(ClientToken token, LibraryChange change) override;
+  void check_libraries() override {}
   void shut_down() override { stopped_ = true; }
 
   std::shared_ptr<const membership::ClusterConfig> cluster() override { return cluster_; }

@@ -131,10 +131,11 @@ class ScriptedService final : public session::NodeService {
   void ask_hubs(ClientToken token, HubQuestion) override { other_tokens_.push_back(token); }
   void run_at_hubs(std::function<void(session::SessionHub&)>) override {}
   void replicate_scripts(const catalog::CatalogUpdate&) override {}
-  void replicate_libraries(ClientToken token,
-                           std::shared_ptr<const catalog::CatalogUpdate>) override {
+  void confirm_script_flush(ClientToken token) override { inner_.confirm_script_flush(token); }
+  void change_libraries(ClientToken token, LibraryChange) override {
     other_tokens_.push_back(token);
   }
+  void check_libraries() override {}
   void announce(notifications::PollQuery question) override {
     inner_.announce(std::move(question));
   }
