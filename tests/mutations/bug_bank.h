@@ -27,6 +27,9 @@
   X(reads_and_writes_overlap, "pipelined reads and writes of one key run concurrently")            \
   X(separate_writes_overlap, "pipelined writes overlap although sent separately")                  \
   X(overtaken_write_runs, "a refused pipelined write is retried after its successor ran")          \
+  X(groups_overtake, "a strict request overtakes earlier ones on other log groups")                \
+  X(runs_behind_failure, "a strict request runs although a write before it has failed")            \
+  X(snapshot_unchecked, "a multi-key read ignores writes between its two rounds")                  \
   X(remote_ack_counts, "a replica in another site counts towards a local write quorum")            \
   X(scan_ignores_keyspaces, "SCAN uses the default quorum and scope for all keyspaces")            \
   X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \

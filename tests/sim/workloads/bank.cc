@@ -263,8 +263,7 @@ class BankClient final : public WorkloadClient {
     const Plan& plan = cluster_.plan();
     const uint32_t index = key_of(workload_, key);
     return plan.is_strict(index) && !plan.is_sloppy(index) &&
-           2U * plan.read_quorum(index) > plan.replicas &&
-           (key < kBankAccounts || key >= kBankStrings);
+           2U * plan.read_quorum(index) > plan.replicas;
   }
 
   /// Reads all accounts, or a few keys of any kind. A result that passes the check must be
@@ -357,7 +356,9 @@ class BankClient final : public WorkloadClient {
     uint32_t previous = AppendCall::kNoCall;
     uint32_t last_write = AppendCall::kNoCall;
     for (uint64_t count = *unanswered; count != 0; --count) {
-      const KeyUse use{prng_.one_in(3) ? kRead : kAppend, keys[prng_.below(keys.size())]};
+      const uint32_t key = keys[prng_.below(keys.size())];
+      const bool sets = key >= kBankAccounts && key < kBankStrings && prng_.one_in(2);
+      const KeyUse use{sets ? kSet : prng_.one_in(3) ? kRead : kAppend, key};
       const uint32_t other = (use.key + 1) % kBankAccounts;
       const bool is_script = use.kind == kAppend && prng_.one_in(5);
       Script script;
@@ -366,14 +367,14 @@ class BankClient final : public WorkloadClient {
         add(script, {kAppend, other}).compute = nullptr;
       }
       Request request = is_script ? procedure(script.program) : request_for(use, '.');
-      request.operation.pipeline = {&status, /*writes=*/use.kind == kAppend};
+      request.operation.pipeline = {&status, /*writes=*/use.kind != kRead};
       request.connection = number_;
       const uint32_t id = checker().next_id();
       script.call.began_us = now_us();
       script.call.predecessor = std::exchange(previous, id);
       // A simulated script is rolled back while its keys migrate.
       const bool is_required =
-          use.kind == kAppend && (!is_script || cluster_.plan().key_locations == 1);
+          use.kind != kRead && (!is_script || cluster_.plan().key_locations == 1);
       script.call.required = is_required ? std::exchange(last_write, id) : last_write;
       checker().add(std::move(script.call));
       cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
