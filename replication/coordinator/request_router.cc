@@ -152,8 +152,11 @@ void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now
     if (admit(op, operation, PipelinePosition::kLeader, now)) {
       parts_.leader.submit(op, operation, now);
     }
-  } else if (operation.blocking.ticket != 0 && !cannot_store(op)) {
+  } else if (operation.blocking.ticket != 0) {
     // Only the node that sends a pop to the leader can ask for its outcome again.
+    if (cannot_store(op)) {
+      return parts_.requests.fail(op, core_.storage.write_error(), 0, 0, now);
+    }
     const uint8_t needed = parts_.leader.replicas_needed(op);
     const size_t up = core_.topology.replicas_up(op.key.partition());
     parts_.requests.fail(op, OutcomeCode::kNoReplicas, needed, std::min<size_t>(up, needed - 1U),
