@@ -174,12 +174,14 @@ void Coordinator::on_due(uint64_t id, Now now) {
       op->started_us + (waits_for_coordinator ? kForwardedWorkFactor : 1) * timing::kExtensionUsMax;
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
-  // key are applied.
+  // key are applied. That must not prolong a WAIT, whose client has chosen a timeout.
   const uint64_t log_id = log_progress_id(
       core_.topology.partitions().first_layer(core_.topology.log_group(op->key.partition())));
   if (const uint64_t extended_us = core_.peers.deadline_after(
           std::max(core_.peers.progress_us(op->id, op->key.hash(), key_until_us),
-                   core_.peers.progress_us(op->id, log_id, key_until_us)));
+                   op->kind == OpKind::kWaitForReplicas
+                       ? 0
+                       : core_.peers.progress_us(op->id, log_id, key_until_us)));
       extended_us != 0) {
     const uint64_t due_us = extended_us + kLargeTimeoutFactor * core_.topology.request_timeout_us();
     if (now.mono_us < due_us) {

@@ -75,7 +75,7 @@ struct VoteReply {
   LogBase base;
   /// The entries that the candidate may lack, if the voter's log is newer than the candidate's.
   std::vector<SharedEntry> entries;
-  HistoryHorizon horizon;
+  Stamp horizon = 0;  // See RequestHistory::horizon().
   std::vector<LoggedReply> replies;
   std::vector<PartitionRounds> rounds = {};  // For `entries`, sorted by partition.
 

@@ -44,15 +44,6 @@ struct LoggedReply {
   Value outcome;  // From encode_logged_reply(), or empty if the reply was too large to keep.
 };
 
-/// The point up to which a replica may have forgotten its request history. It cannot tell whether a
-/// request with a sequence number up to `requests` was executed.
-struct HistoryHorizon {
-  Stamp requests = 0;
-
-  void raise(const HistoryHorizon& other) { requests = std::max(requests, other.requests); }
-  friend bool operator==(const HistoryHorizon&, const HistoryHorizon&) = default;
-};
-
 /// The change that a log entry makes to one key. It is merged into the stored state, so applying it
 /// twice is harmless.
 struct KeyEffect {
@@ -174,7 +165,7 @@ using SharedEntry = std::shared_ptr<const LogEntry>;
 struct LogBase {
   LogPosition position;  // The position of the last dropped entry.
   /// The highest request sequence number recorded in any dropped entry.
-  HistoryHorizon horizon;
+  Stamp horizon = 0;
 
   friend bool operator==(const LogBase&, const LogBase&) = default;
 };

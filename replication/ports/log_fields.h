@@ -18,11 +18,6 @@ void fields(auto& io, Of<RequestId> auto& id) {
   io(id.source, id.sequence);
 }
 
-void fields(auto& io, Of<HistoryHorizon> auto& horizon) {
-  Stamp unused = 0;  // Part of the stored format.
-  io(horizon.requests, unused);
-}
-
 void fields(auto& io, Of<LogBase> auto& base) {
   io(base.position, base.horizon);
 }

@@ -121,6 +121,7 @@ void fields(auto& io, Of<Outcome> auto& outcome) {
   bool unused = false;  // Part of the stored format.
   io.flags(outcome.strict, outcome.has_value, outcome.applied, outcome.is_answered, unused,
            outcome.is_abridged, outcome.is_waiting);
+  io.check(!unused);
   io(outcome.needed, outcome.seen, outcome.effects, outcome.dot, outcome.context, outcome.state);
   io.varint(outcome.events, outcome.integer, outcome.epoch, outcome.read_ms, outcome.memory_bytes);
   io(outcome.detail);

@@ -103,7 +103,7 @@ bool Executor::may_have_failed(const RequestId& id) const {
   const Value& recorded = *earlier_outcome(id);
   if (recorded.size() == 0) {
     // The reply was too large to record, or a leader could not tell whether there had been one.
-    return id.sequence <= term_.log.history().horizon().requests;
+    return id.sequence <= term_.log.history().horizon();
   }
   Outcome outcome;
   std::vector<KeyVersion> versions;
@@ -381,13 +381,12 @@ bool Executor::answer_from_history(Request& request) {
     Outcome outcome;
     const bool is_kept = earlier->size() != 0 &&
                          types::decode_logged_reply(earlier->bytes(), &outcome, &request.versions);
-    request.stops_successor = !is_kept && id.sequence <= term_.log.history().horizon().requests;
+    request.stops_successor = !is_kept && id.sequence <= term_.log.history().horizon();
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
   // If a blocking request had consumed anything, its reply would still be in the log.
-  const Stamp horizon = request.message.blocking.ticket != 0
-                            ? term_.log.replies_lost_through()
-                            : term_.log.history().horizon().requests;
+  const Stamp horizon = request.message.blocking.ticket != 0 ? term_.log.replies_lost_through()
+                                                             : term_.log.history().horizon();
   const bool may_be_forgotten = request.message.is_in_doubt && id.sequence <= horizon;
   const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
                            being_logged_.is_finished(id);

@@ -45,7 +45,7 @@ Leader::Leader(LogContext& context, GroupLog& log, Now now)
       progress_us_(now.mono_us) {
   KINDRED_ASSERT(log.promise().leader == context.core.self && log.is_promise_durable(),
                  "A leader has durably stored its vote for itself.");
-  skippable_ = log.entries().base().horizon.requests;
+  skippable_ = log.entries().base().horizon;
   settled_ = log.entries().base().position.index;
   ++context.core.metrics.leader_elections;
   context.core.metrics.led_partitions += partitions_;
@@ -260,7 +260,7 @@ void Leader::truncate() {
   if (limit > log_.entries().base().position.index) {
     log_.truncate_through(limit);
     if (!followers_.is_stored(limit, /*at_least=*/UINT8_MAX)) {
-      skippable_ = log_.entries().base().horizon.requests;
+      skippable_ = log_.entries().base().horizon;
       while (!resolved_.empty() && resolved_.front().first <= limit) {
         resolved_.pop_front();
       }

@@ -221,7 +221,7 @@ void Election::adopt_votes(Now now) {
     // requests may be incomplete. Treat all earlier requests as forgotten, so that none of them is
     // executed twice.
     const Stamp present = stamp_at_ms(now.cluster_ms + 2ULL * context_.core.clock_error_ms());
-    log_.history().forget({present});
+    log_.history().forget(present);
     log_.lose_replies_through(present);
   }
 }

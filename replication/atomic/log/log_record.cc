@@ -89,7 +89,8 @@ std::shared_ptr<LogEntry> read_entry(EncodedEntry encoded) {
 /// The fields that precede the entry, if the record has one.
 void header_fields(auto& io, codec::Of<LogRecord> auto& record) {
   io.varint(record.serial);
-  io(record.promise, record.base);
+  Stamp unused = 0;  // Part of the stored format.
+  io(record.promise, record.base, unused);
 }
 
 std::optional<LogRecord> convert_log_record(const EncodedEntry& stored) {

@@ -87,7 +87,7 @@ void ReplicatedLog::truncate_through(LogIndex index) {
   while (base_.position.index < index) {
     const LogEntry& entry = *entries_.front();
     base_.position = entry.position;
-    base_.horizon.raise(horizon_of(entry));
+    base_.horizon = std::max(base_.horizon, horizon_of(entry));
     bytes_ -= entry.bytes();
     entries_.pop_front();
   }
@@ -138,10 +138,10 @@ bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)
          std::ranges::any_of(entry.prepared, has_match, &PrepareRecord::effects);
 }
 
-HistoryHorizon horizon_of(const LogEntry& entry) {
-  HistoryHorizon horizon;
+Stamp horizon_of(const LogEntry& entry) {
+  Stamp horizon = 0;
   for (const LoggedReply& reply : entry.replies) {
-    horizon.raise({.requests = reply.request.sequence});
+    horizon = std::max(horizon, reply.request.sequence);
   }
   return horizon;
 }
@@ -186,7 +186,7 @@ void RequestHistory::add(std::span<const LoggedReply> replies, Now now) {
       outcomes.erase(outcomes.begin());
     }
     if (outcomes.size() > kRepliesPerSourceMax) {
-      forget({.requests = outcomes.extract(outcomes.begin()).key()});
+      forget(outcomes.extract(outcomes.begin()).key());
     }
   }
 }
@@ -196,8 +196,7 @@ void RequestHistory::expire(Now now) {
     const Source& source = one.second;
     const bool is_idle = now.mono_us > source.used_us + kHistoryRetentionMs * 1000;
     if (is_idle) {
-      forget({.requests = source.outcomes.empty() ? source.finished_below
-                                                  : source.outcomes.rbegin()->first});
+      forget(source.outcomes.empty() ? source.finished_below : source.outcomes.rbegin()->first);
     }
     return is_idle;
   });

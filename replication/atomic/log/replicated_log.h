@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -82,7 +83,7 @@ void for_each_key(const LogEntry& entry, Visit visit) {
 }
 /// Returns the highest request sequence number and SET timestamp that the entry records. A replica
 /// that forgets the entry has an incomplete history up to those values.
-HistoryHorizon horizon_of(const LogEntry& entry);
+Stamp horizon_of(const LogEntry& entry);
 
 /// An index of the records in a log's committed entries that truncation must not lose: the commit
 /// decisions, the prepare records of transactions that have not ended yet, and the replies to
@@ -117,12 +118,11 @@ class TransactionRecords {
 };
 
 /// Prevents retried requests from taking effect twice. It remembers the replies to committed
-/// requests, even after the log is truncated. horizon() tells up to which point this history may be
-/// incomplete.
+/// requests, even after the log is truncated.
 class RequestHistory {
  public:
   void add(std::span<const LoggedReply> replies, Now now);
-  void forget(const HistoryHorizon& horizon) { horizon_.raise(horizon); }
+  void forget(Stamp through) { horizon_ = std::max(horizon_, through); }
   /// Forgets the requests that are too old to be retried.
   void expire(Now now);
 
@@ -131,7 +131,8 @@ class RequestHistory {
   const Value* find(const RequestId& request) const;
   /// Returns true if the node that sent the request has reported that it will not retry it.
   bool is_finished(const RequestId& request) const;
-  const HistoryHorizon& horizon() const { return horizon_; }
+  /// Returns the sequence number up to which an executed request may have been forgotten.
+  Stamp horizon() const { return horizon_; }
 
   std::vector<LoggedReply> replies() const;
 
@@ -143,7 +144,7 @@ class RequestHistory {
   };
 
   std::map<uint64_t, Source> sources_;
-  HistoryHorizon horizon_;
+  Stamp horizon_ = 0;
 };
 
 inline constexpr size_t kFragmentedRecordBytesMax = UINT32_MAX / 2;

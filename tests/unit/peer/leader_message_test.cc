@@ -20,8 +20,8 @@ class LeaderMessageTest : public testing::Test {
     for (SharedEntry& entry : entries) {
       entry = with_encoding(*entry);
     }
-    return {3,     300, {{1, 2}, {6}}, {2, 3},  {2, 4}, 4, std::move(entries), true,
-            false, {},  true,          {{7, 8}}};
+    return {3,    300,   {{1, 2}, 6}, {2, 3}, {2, 4},  4, std::move(entries),
+            true, false, {},          true,   {{7, 8}}};
   }
   static ExecuteRequest execute(std::string_view key) {
     Operation operation;
@@ -57,9 +57,9 @@ class LeaderMessageTest : public testing::Test {
                       true,
                       {9, 8, 7},
                       {1, 3},
-                      {{2, 4}, {5}},
+                      {{2, 4}, 5},
                       {entry},
-                      {10},
+                      10,
                       entry->replies,
                       {{1, 2, 3}}},
             append({entry}),
