@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "replication/causal/field_ttl.h"
 #include "tests/sim/world/trace.h"
 
 namespace kindred::sim {
@@ -330,6 +331,10 @@ void Oracle::check_values(uint32_t key, const State& state, const char* where, b
     if (key_class == KeyClass::kCounter || key_class == KeyClass::kLog ||
         key_class == KeyClass::kContested || key_class == KeyClass::kElements) {
       continue;
+    }
+    if (key_class == KeyClass::kShortLived && sibling.expire_at_ms == kEndedKeyMs &&
+        dot.is_logged && dot.value.empty()) {
+      continue;  // A leader has recorded an expiry. check_read() notices one that comes too early.
     }
     auto written = history.by_value.find(dot.value);
     if (written == history.by_value.end()) {
