@@ -278,7 +278,7 @@ def stage_model(log):
 
 
 def stage_upgrade(log):
-    """Upgrades a cluster from the baseline release, one node at a time and under load."""
+    """Upgrades a cluster from the baseline release, with one stop of all nodes."""
     if not build(log, "release", ["kindred-server"]):
         return Tally(failed=1)
     return script(log, "tests/upgrade/run.py")
