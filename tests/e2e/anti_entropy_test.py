@@ -12,8 +12,8 @@ NODES = 3
 KEYS = 10_000
 BATCH = 500
 NEVER = 0
-# Hints are disabled and nothing is read, so only anti-entropy can repair the replicas.
-DIRECTIVES = {"storage-engine": "rocksdb", "durability": "async", "hint-store-max": 0}
+# A sloppy SET bypasses the log, hints are disabled and nothing is read, so only anti-entropy can repair the replicas.
+DIRECTIVES = {"storage-engine": "rocksdb", "durability": "async", "sloppy-quorum": "yes", "hint-store-max": 0}
 
 
 def info(node, section):

@@ -19,7 +19,7 @@ def card(title):
 def write_keys(node, count, size=100):
     with redis.Redis(port=node.port) as client:
         for number in range(count):
-            client.set(f"key:{number}", "v" * size)
+            client.execute_command("DPUT", f"key:{number}", "", "v" * size)
 
 
 def start_waiting_node(cluster):

@@ -50,10 +50,10 @@ def connect(node, **options):
 
 
 def fill(node, count, size=10):
-    """Sends one SET at a time. A batch would go through leaders, whose logs take the place of hints and repair."""
+    """Uses DPUT. A SET would go through a leader, whose log takes the place of hints and repair."""
     client = connect(node)
     for number in range(count):
-        client.set(f"key:{number}", os.urandom(size))
+        client.execute_command("DPUT", f"key:{number}", "", os.urandom(size))
 
 
 class CtlTest(unittest.TestCase):

@@ -149,8 +149,8 @@ class HealthTest(unittest.TestCase):
         first, _, third = self.start(3, {"ring-partitions": 256, "workers": 1})
         self.kill(third)
         client = connect(first)
-        for number in range(700):  # A pipeline would go through the leader, which leaves no hints.
-            client.set(f"key:{number}", "v")
+        for number in range(700):
+            client.execute_command("DPUT", f"key:{number}", "", "v")
         wait_until(lambda: metric([first], "hints_pending") == 700, TIMEOUT_S, "every write has left a hint")
         first.stop()  # The restart empties the caches.
         first.start()

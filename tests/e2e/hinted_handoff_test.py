@@ -80,8 +80,8 @@ class HintedHandoffTest(unittest.TestCase):
         share = KEYS // len(others)
         for number, node in enumerate(others):
             client = redis.Redis(port=node.port, socket_timeout=30)
-            for key in keys[number * share:(number + 1) * share]:  # A pipeline could go through the leaders.
-                client.set(key, "of " + key)
+            for key in keys[number * share:(number + 1) * share]:
+                client.execute_command("DPUT", key, "", "of " + key)
         kept = sum(hints(node)["pending"] for node in others)
         self.assertGreater(kept, KEYS_PER_NODE_MIN)
         for node in others:

@@ -133,7 +133,7 @@ class RocksDbTest(WatchedCluster):
             wait_until(lambda: all(" is down" in node.log() for node in self.cluster.nodes[:3]), TIMEOUT_S,
                        "the node is marked down")
             for key in keys:
-                self.clients[0].set(key, A)
+                self.clients[0].execute_command("DPUT", key, "", A)
             self.cluster.nodes[3].resume()
             self.cluster.settle()
             for key in keys:

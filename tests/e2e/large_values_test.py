@@ -45,9 +45,6 @@ class LargeValuesTest(unittest.TestCase):
             thread.join()
         return answers
 
-    def hints_pending(self, nodes=range(3)):
-        return sum(self.clients[node].info("replication")["hints_pending"] for node in nodes)
-
     def down_reports(self, node):
         return [line for line in node.log().splitlines() if " is down" in line]
 
@@ -90,13 +87,10 @@ class LargeValuesTest(unittest.TestCase):
             self.assertTrue(self.clients[key % 2].get(f"large-{key}") == value_of(key, size))
         for node in self.cluster.nodes[:2]:
             self.assertEqual([line for line in self.down_reports(node) if "node-3" not in line], [])
-        wait_until(lambda: self.hints_pending([0, 1]) >= len(keys), TIMEOUT_S, "hints are kept for it")
         self.cluster.nodes[2].resume()
         self.cluster.settle()
-        wait_until(lambda: self.hints_pending() == 0, TIMEOUT_S, "all hints are delivered")
-        for key in keys:
-            local = self.clients[2].execute_command("DGET", f"large-{key}", "LOCAL")
-            self.assertTrue(local[1] == [value_of(key, size)])
+        wait_until(lambda: all(self.clients[2].execute_command("DGET", f"large-{key}", "LOCAL")[1] == [value_of(key, size)]
+                               for key in keys), TIMEOUT_S, "the node has caught up")
 
 
 class ProgressTest(unittest.TestCase):
@@ -165,7 +159,7 @@ class ProgressTest(unittest.TestCase):
             return holder.info("replication")["hints_pending"]
 
         pause_target()
-        self.assertTrue(holder.set("k", value))
+        holder.execute_command("DPUT", "k", "", value)
         wait_until(hints, TIMEOUT_S, "the hint is kept")
         # The PINGs keep hint delivery throttled, even during a disk stall. Otherwise it could
         # finish before the node is paused.
@@ -292,7 +286,7 @@ class SharedBufferTest(unittest.TestCase):
         wait_until(lambda: all(client.info("kindred")["members_up"] == 2 for client in others), TIMEOUT_S,
                    "its death is noticed")
         for number in range(4):
-            others[number % 2].set(f"large-{number}", self.value(number))
+            others[number % 2].execute_command("DPUT", f"large-{number}", "", self.value(number))
         wait_until(lambda: sum(client.info("replication")["hints_pending"] for client in others) >= 4, TIMEOUT_S,
                    "hints are kept")
         self.cluster.start()

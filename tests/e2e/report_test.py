@@ -69,11 +69,10 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(column(report, "can_stop"), [0, 0, 1])
         self.assertIsNone(report["nodes"][2]["keys"])
         self.cluster.wait_for_members(second, 2)
-        connect(second).set("key:0", "x")  # A single write always leaves a hint.
+        connect(second).execute_command("DPUT", "key:0", "", "x")
         fill(second, 50)
-        # Writes that go through a leader leave no hints, so the number is not known in advance.
-        report = await_report(first, lambda report: 0 < report["nodes"][2]["hints_waiting"]
-                              == metric([first, second], "hints_pending"))
+        report = await_report(first, lambda report: report["nodes"][2]["hints_waiting"] == 1)
+        self.assertEqual(metric([first, second], "hints_pending"), 1)  # Writes through a leader leave none.
         self.assertEqual({hints["target"] for hints in report["hints"]}, {third.name})
 
         second.pause()

@@ -19,7 +19,7 @@ def maps(reply):
 
 def written(client, key):
     try:
-        return client.set(key, "v")
+        return client.execute_command("DPUT", key, "", "v")
     except redis.ResponseError:
         return False
 

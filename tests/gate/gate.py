@@ -273,7 +273,7 @@ def stage_bug_bank(log):
 
 
 def stage_model(log):
-    """Checks the model of log groups with Spin, and that it fails without each rule."""
+    """Checks the models with Spin, and that they fail without each rule."""
     return script(log, "tests/model/check.py")
 
 

@@ -120,6 +120,8 @@ TEST_F(FlushScenario, RequestsBehindAnAbandonedBarrierFailWithNothingApplied) {
   ++world_.cluster_config.epoch;
   commit(/*barrier=*/3);
   EXPECT_EQ(await(submit(3, increment_all())).code, OutcomeCode::kKeyInDoubt);
+  ++world_.cluster_config.epoch;
+  commit(/*barrier=*/0);
   EXPECT_EQ(read_all(), "nil nil nil");
 }
 

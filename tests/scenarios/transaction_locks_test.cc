@@ -107,14 +107,18 @@ TEST_F(TransactionLocks, LockedKeyIsNotSeenExpiredAndThenRevived) {
   EXPECT_EQ(shown(await(reader).state), "10");
 }
 
-TEST_F(TransactionLocks, KeyExpiresWhileATransactionWaitsForItsLock) {
+TEST_F(TransactionLocks, WaitingTransactionsCheckATtlAgainstTheirStart) {
   set_with_ttl(kRemote, 200);
   const ClientToken holder = submit_suspended({increment(kRemote)});
-  const ClientToken waiter = submit(5, procedure({increment(kRemote)}, kThird));
+  const ClientToken early = submit(5, procedure({increment(kRemote)}, kThird));
   pass_ms(400);
+  const ClientToken late = submit(3, increment(kRemote));
   resume_procedure();
   EXPECT_EQ(await(holder).integer, 11);
-  EXPECT_EQ(await(waiter).integer, 1);
+  // `early` may come before the expiry or after `late`, but `late` began after the expiry.
+  const int64_t early_sum = await(early).integer;
+  EXPECT_TRUE(early_sum == 12 || early_sum == 2) << early_sum;
+  EXPECT_EQ(await(late).integer, 1);
 }
 
 }  // namespace

@@ -94,8 +94,9 @@ TEST(Read, RepairsOnlyStaleReplicas) {
 }
 
 /// Submits a read that finds `theirs` at another node.
-ClientToken read_beside_peer(Node& node, const State& theirs) {
-  const ClientToken token = node.submit(Node::read());
+ClientToken read_beside_peer(Node& node, const State& theirs,
+                             const Operation& read = Node::read()) {
+  const ClientToken token = node.submit(read);
   node.answer(node.ports.take<Fetch>()[0], theirs);
   node.answer(node.ports.take<Fetch>()[0], theirs);
   return token;
@@ -127,7 +128,9 @@ TEST(Read, RepairsPastAndFutureExpiryTimes) {
         static_cast<uint64_t>(static_cast<int64_t>(node.now.cluster_ms) + expires_ms);
     apply_register(expiring, version.dot, &version);
     node.ports.hold("k", old);
-    read_beside_peer(node, expiring);
+    Operation dget = Node::read();  // A GET would ask the leader to record the expiry.
+    dget.flags |= op_flag::kVersioned;
+    read_beside_peer(node, expiring, dget);
     EXPECT_TRUE(node.ports.take<Replicate>().empty());
     EXPECT_EQ(node.ports.held("k"), expiring) << "with its time, dead or not";
     EXPECT_EQ(node.shard().metrics().read_repairs, 1U);
