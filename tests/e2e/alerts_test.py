@@ -97,8 +97,8 @@ class AlertsTest(unittest.TestCase):
             return json.load(reply)["data"]
 
     def use_cluster(self):
-        """Sends a write, which fails without a quorum, and a command that always fails."""
-        for command in (("SET", "key", "text"), ("INCR", "key")):
+        """Sends writes, which fail without a quorum or leave a hint, and a command that always fails."""
+        for command in (("SET", "key", "text"), ("DPUT", "hinted", "", "text", "PX", 1), ("INCR", "key")):
             with contextlib.suppress(redis.ResponseError):
                 self.client.execute_command(*command)
 

@@ -57,17 +57,17 @@ class WanTrafficTest(unittest.TestCase):
         directives = {**DIRECTIVES, "quorum-scope": "global", "write-quorum": 6}
         with WanCluster(SITES, 60, directives, megabits=16) as cluster, connect(cluster.nodes[0]) as client:
             wait_for_startup(cluster)
-            # SETNX uses the log. If its leader is in the west, the value crosses once in each direction.
-            for command in ("SET", "SETNX"):
+            # SET uses the log. If its leader is in the west, the value crosses once in each direction.
+            for command, *context in (("DPUT", ""), ("SET",)):
                 # Two faults that a busy machine can cause cost more by design. A new leader copies the value again, and
                 # if a node stalls for half a second, the next fragments of a logged value bypass the relay.
                 disturbed = []
                 for attempt in range(3):
                     elections_before = metric(cluster.nodes, "leader_elections")
                     before = {site: bytes_sent(cluster.site(site)) for site in SITES}
-                    self.assertTrue(client.execute_command(command, f"{{tag}}{command}{attempt}", value))
+                    self.assertTrue(client.execute_command(command, f"{{tag}}{command}{attempt}", *context, value))
                     sent = [bytes_sent(cluster.site(site)) - before[site] for site in SITES]
-                    copies = (sum if command == "SET" else max)(sent) / len(value)
+                    copies = (sum if command == "DPUT" else max)(sent) / len(value)
                     elections = metric(cluster.nodes, "leader_elections") - elections_before
                     if not elections and abs(copies - 1) <= 0.25:
                         break

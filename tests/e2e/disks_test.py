@@ -469,7 +469,7 @@ class DamageTest(DisksTest):
         self.cluster.start()
         self.cluster.settle()
         wanted = {"k": b"the value that rots"}
-        self.assertTrue(sets(victim, "k", wanted["k"]))
+        client_of(victim).execute_command("DPUT", "k", "", wanted["k"])  # The log would hold a second copy of a SET.
         for node in self.cluster.nodes:
             self.wait_equal(node, wanted, 30)
         for node in [victim, *others]:

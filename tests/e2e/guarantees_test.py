@@ -197,6 +197,8 @@ class Minority(FiveNodesCase):
         for command in (["FLUSHALL"], ["FUNCTION", "FLUSH"], ["FUNCTION", "DELETE", "lib"],
                         ["FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() end)"]):
             self.assertRaisesRegex(redis.ResponseError, "^NOMAJORITY", self.first.execute_command, *command)
+        self.assertRaisesRegex(redis.ResponseError, "^NOREPLICAS", self.first.function_list)
+        self.heal()
         self.assertEqual(self.first.function_list(), [])
 
 

@@ -78,10 +78,9 @@ class HealthTest(unittest.TestCase):
         client = connect(first)
         keys = {binascii.crc_hqx(key.encode(), 0) % 16384 // 512: key for key in map(str, range(1000))}
         self.assertEqual(len(keys), 32)
-        pipeline = client.pipeline(transaction=False)
-        for key in keys.values():
-            pipeline.incr(key)
-        failing = sum(reply != 1 for reply in pipeline.execute(raise_on_error=False))
+        # In one pipeline, the first failure would also fail the commands behind it.
+        failing = sum(client.pipeline(transaction=False).incr(key).execute(raise_on_error=False) != [1]
+                      for key in keys.values())
         self.assertEqual(metric([first], "partitions_unavailable"), failing)
         self.assertIn(f"\nkindred_partitions_unavailable {failing}\n", self.page(first, "/metrics"))
         self.assertRegex(redis_cli(first.port, "CLUSTER", "INFO"),

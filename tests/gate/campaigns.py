@@ -121,6 +121,7 @@ def all_campaigns():
         endurance("follow", 60, Size("--keys", 100_000, 1_000_000, 300e-6), seed_option=None),
         endurance("round-trip", 120, Size("--keys", 100_000, 1_000_000, 2200e-6), seed_option=None),
         endurance("restart", 60, Size("--keys", 1_000_000, 10_000_000, 180e-6), seed_option=None),
+        endurance("worker-kills", 10, Size("--kills", 10, 74, 6), seed_option=None),
         endurance("nodes", 200, None, seed_option=None),
         endurance("crashes", 20, Size("--rounds", 50, 1000, 2.2), builds=(SERVER, ("release", ("kindred_disk_shim",)))),
         endurance("soak", 120, minutes(10, 60)),  # Its first third is a warm-up, which needs three minutes.
