@@ -96,6 +96,11 @@ void SessionHub::resume() {
   if (gateway_.router().is_migrating()) {
     gateway_.router().advance(service_->mono_ms());
   }
+  publish_changes();
+  tracking_.end_iteration();
+}
+
+void SessionHub::publish_changes() {
   if (!gateway_.gathered_changes().empty()) {
     // Notify this worker's own tracking clients directly, so that a client receives an invalidation
     // together with the reply to its own write, as in Redis.
@@ -103,7 +108,6 @@ void SessionHub::resume() {
     tracking_.invalidate(changes);
     service_->publish_changes(std::move(changes));
   }
-  tracking_.end_iteration();
 }
 
 void SessionHub::fire_timers() {

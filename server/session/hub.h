@@ -86,6 +86,8 @@ class SessionHub final {
   /// Continues the sessions whose commands no longer have to wait, and then sends the pending
   /// keyspace notifications and cache invalidations.
   void resume();
+  /// Passes on the key changes that commands have caused. Call this before sending their replies.
+  void publish_changes();
   /// Returns the monotonic time at which the worker must call fire_timers() and resume(), or
   /// kNever.
   uint64_t next_timer_ms() const {

@@ -332,6 +332,7 @@ void ClientConnections::update(session::SessionId id) {
   if (session == nullptr) {
     return;
   }
+  hub_.publish_changes();
   Client& client = *clients_[id.index];
   const bool is_untrusted = session->login_needed();
   if (is_untrusted) {
