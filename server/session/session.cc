@@ -372,7 +372,8 @@ bool Session::execute(const commands::CommandSpec& spec, std::span<const std::st
   const bool was_monitored =
       hub_.pubsub().is_monitored() && !spec.has(commands::CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
-  slots().at(sequence).started_us = latency_clock_us(hub_, spec);
+  slots().at(sequence).started_us =
+      transaction_.is_pipeline() ? gathered_at_us_ : latency_clock_us(hub_, spec);
   slots().at(sequence).returns_data = returns_data;
   slots().at(sequence).is_strict = place.is_strict;
   slots().at(sequence).is_strict_write = place.is_strict && place.writes;
@@ -473,6 +474,7 @@ bool Session::run_gathered() {
   if (!hub_.gate().admit(*this, {}, /*returns_data=*/false, Need::kOperations)) {
     return false;
   }
+  gathered_at_us_ = hub_.service().mono_us();
   transaction_.run(/*silent=*/false);
   if (transaction_.size() > 1) {
     transaction_.set_next_segment(0, commands::find_command("exec")->run);
@@ -604,8 +606,11 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
     internal_.owner->note_replied();
   }
   if (depth_ == 0) {
-    if (slots().at(sequence).ready) {
-      note_latency(*this, slots().at(sequence), {});
+    // The client did not send the EXEC of gathered commands. They are counted one by one.
+    if (const ReplySlot& slot = slots().at(sequence);
+        slot.ready &&
+        !(transaction_.is_pipeline() && slot.spec->id == commands::CommandId::kExec)) {
+      note_latency(*this, slot, {});
     }
     flush_ready();
     if (stalled_) {

@@ -261,6 +261,7 @@ class Session final : private resp::LargeBulkSender {
   colocation::ProcedureOrder order_;
   StrictOrder strict_order_;
   uint64_t gathers_from_ms_ = 0;
+  uint64_t gathered_at_us_ = 0;  // When the gathered commands that are running were started.
   WriteHistory write_history_;
   Waiter* waiter_ = nullptr;
   Tracker* tracker_ = nullptr;
