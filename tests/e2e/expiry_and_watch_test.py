@@ -17,6 +17,7 @@ from harness.pushes import PushClient
 from harness.wait import wait_until
 
 DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16}
+GRACE_MS = 100
 
 RUN_THEN_READ_BOTH = """
 local began = os.clock()
@@ -34,7 +35,7 @@ class AgreementTests:
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(PartitionableCluster(cls.NODES, {
-            **DIRECTIVES, "storage-engine": "memory", "anti-entropy-interval-ms": 200, "tombstone-grace-ms": 100}))
+            **DIRECTIVES, "storage-engine": "memory", "anti-entropy-interval-ms": 200, "tombstone-grace-ms": GRACE_MS}))
         cls.clients = [connect(node) for node in cls.cluster.nodes]
         cls.first, cls.last = cls.clients[0], cls.clients[-1]
 
@@ -68,6 +69,9 @@ class AgreementTests:
             self.assertTrue(writer.set("lock", "new", nx=True))
 
     def test_an_undeclared_key_does_not_expire_during_a_script(self):
+        for client in self.clients:  # Otherwise the key could be reaped meanwhile.
+            client.config_set("tombstone-grace-ms", 60_000)
+            self.addCleanup(client.config_set, "tombstone-grace-ms", GRACE_MS)
         at_ms = now_ms(self.first) + 100
         self.first.pipeline().set("declared", 1, pxat=at_ms).set("undeclared", 1, pxat=at_ms).execute()
         self.assertIn(self.last.eval(RUN_THEN_READ_BOTH, 1, "declared", "undeclared"), ([1, 1], [0, 0]))

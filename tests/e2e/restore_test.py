@@ -143,7 +143,7 @@ class TransferTest(RestoreCase):
             self.client.set(key, "new")
         self.save(nodes[0])
         target = self.new_node()
-        restore(target, self.backup)
+        restore(target, self.backup, "--unchecked")  # The checkpoints are from different times.
         self.assertEqual(connect(target).mget(keys), ["new"] * len(keys))
 
     def test_an_outdated_checkpoint_brings_back_nothing_that_was_deleted(self):
@@ -161,7 +161,7 @@ class TransferTest(RestoreCase):
             self.save(node)
         self.expected = snapshot(nodes[0])
         target = self.new_node()
-        restore(target, self.backup)
+        restore(target, self.backup, "--unchecked")
         self.assert_restored(target)
 
     def test_a_target_in_use_is_refused_and_a_failed_restore_can_be_repeated(self):

@@ -382,7 +382,7 @@ class GrowAndShrinkTest(unittest.TestCase):
                        "cluster clients are shown others")
         before = own.info("replication")["coordinated_writes"]
         for number in range(50):
-            own.set(f"drained-{number}", number)
+            own.execute_command("DPUT", f"drained-{number}", "", number)
         self.assertEqual(own.info("replication")["coordinated_writes"], before)
         drained.stop()
         drained.start()

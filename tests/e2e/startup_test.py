@@ -11,11 +11,19 @@ KEYS = 12_000
 VALUE_BYTES = 3000  # Together, the values are twice as much as a node reads before it serves.
 
 
+def stored_trial(cluster):
+    """Loads the keys. The clean stop moves them from the logs into the engine, where a crash leaves them uncounted."""
+    trial = RestartTrial(cluster, KEYS, VALUE_BYTES)
+    cluster.stop()
+    cluster.start()
+    return trial
+
+
 class Startup(unittest.TestCase):
     def test_a_node_serves_before_it_has_counted_and_reports_no_partial_count(self):
         # The count takes at least 5 ms for each unread partition, which makes five seconds.
         with Cluster(1, {"ring-partitions": 2048, "workers": 1}) as cluster:
-            trial = RestartTrial(cluster, KEYS, VALUE_BYTES)
+            trial = stored_trial(cluster)
             trial.crash(cluster.nodes)
             client = connect(cluster.nodes[0])
             info = client.info()
@@ -25,7 +33,7 @@ class Startup(unittest.TestCase):
 
     def test_a_flush_during_the_count(self):
         with Cluster(1, {"storage-engine": "lmdb"}) as cluster:
-            RestartTrial(cluster, KEYS, VALUE_BYTES).crash(cluster.nodes)
+            stored_trial(cluster).crash(cluster.nodes)
             client = connect(cluster.nodes[0])
             client.flushall()
             client.mset({f"key:{number}": 1 for number in range(100)})
@@ -34,7 +42,7 @@ class Startup(unittest.TestCase):
 
     def test_counts_include_the_writes_made_meanwhile(self):
         with Cluster(3, {"workers": 2, "request-timeout-ms": 20_000}) as cluster:
-            trial = RestartTrial(cluster, KEYS, VALUE_BYTES)
+            trial = stored_trial(cluster)
             for nodes in (cluster.nodes[:1], cluster.nodes):
                 trial.crash(nodes)
                 trial.write_until_counted()
