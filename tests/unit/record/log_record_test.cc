@@ -16,15 +16,22 @@ using namespace atomic;
 namespace {
 
 State log_state(const SharedEntry& entry) {
-  return encode_log_record(
-      {1, {3, 21, 22}, {{2, 4}, {23, 24}}, entry ? seal_entry(*entry) : nullptr});
+  return encode_log_record({1, {3, 21, 22}, {{2, 4}, 23}, entry ? seal_entry(*entry) : nullptr});
 }
 
 // Nodes have these bytes on their disks, so a change needs a new format number.
 TEST(LogRecord, GoldenHash) {
+  State state = log_state(sample_entry());
+  std::string fields(state.siblings[0].value.bytes());
+  // Version 1.0 used the field after the horizon.
+  fields[fields.find(from_hex("17000000000000000000000000000000")) + 8] = 24;
+  state.siblings[0].value = Value::copied(fields);
   std::string bytes;
-  record::encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
+  record::encode_record(KeyRef{}, state, &bytes);
   EXPECT_EQ(record::hash64(bytes), 10640356805165729677U);
+  const auto decoded = decode_log_record(state);
+  ASSERT_TRUE(decoded);
+  EXPECT_TRUE(encode_log_record(*decoded) == log_state(sample_entry()));
 }
 
 TEST(LogRecord, ARecordOfKindred010IsConvertedWithoutItsOutcomes) {

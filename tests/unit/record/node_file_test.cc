@@ -151,7 +151,7 @@ TEST(NodeFileTest, AnOlderClusterIsRefused) {
 
 TEST(NodeFileTest, LogGroupsRoundTrip) {
   ClusterConfig cluster = small_cluster();
-  cluster.log_groups = {3, 1, 2, {{1}, {1, 4, {0}, 5, 6}}};
+  cluster.log_groups = {3, 1, 2, {{1}, {1, 4, {0}, 5}}};
   ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);
