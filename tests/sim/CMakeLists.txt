@@ -46,7 +46,7 @@ function(kindred_serial_seed name seed)
   set_tests_properties(sim_${name}_test PROPERTIES TIMEOUT 120)
 endfunction()
 add_test(NAME sim_read_after_discarded_entry_test COMMAND kindred-sim --no-sites --seeds 1 --first-seed 8281 --clients bank)
-add_test(NAME sim_repeated_set_regrouped_test COMMAND kindred-sim --no-sites --seeds 1 --first-seed 1535 --clients bank)
+add_test(NAME sim_set_while_regrouping_test COMMAND kindred-sim --no-sites --seeds 1 --first-seed 1535 --clients bank)
 add_test(NAME sim_migration_below_write_quorum_test
   COMMAND kindred-sim --no-sites --seeds 1 --first-seed 10728 --seconds 10 --clients bank)
 add_test(NAME sim_stored_write_awaits_election_test

@@ -294,11 +294,12 @@ void WorkloadClient::get(size_t workload, uint32_t key,
          }
          Shown shown;
          shown.is_newest = reply.outcome.strict && cluster_.plan().is_strict(key_of(workload, key));
-         shown.version_fingerprint =
-             types::version_fingerprint(reply.outcome.state, reply.cluster_ms);
+         const uint64_t read_ms =
+             reply.outcome.read_ms != 0 ? reply.outcome.read_ms : reply.cluster_ms;
+         shown.version_fingerprint = types::version_fingerprint(reply.outcome.state, read_ms);
          // The last sibling is the newest.
          for (const Sibling& sibling : reply.outcome.state.siblings) {
-           if (!sibling.expired(reply.cluster_ms)) {
+           if (!sibling.expired(read_ms)) {
              shown.value = std::stoll(std::string(sibling.value.bytes()));
            }
          }
