@@ -48,7 +48,11 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
 
 /// Nodes of other releases read these bytes, so a changed hash requires a new format version.
 TEST(NodeRecordCodec, GoldenBytes) {
-  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x599e6fc37f683878u);
+  auto config = std::make_shared<ClusterConfig>(*sample_config());
+  config->protocol_version = 9;  // That of Kindred 1.0.
+  NodeRecord stored = sample_record();
+  stored.cluster_config = stored.acceptor.cluster_config = config;
+  EXPECT_EQ(record::hash64(bytes_of(stored)), 0x599e6fc37f683878u);
 }
 
 TEST(MembershipCodec, GossipHasTheExpectedLayout) {
