@@ -46,11 +46,18 @@ class LockClient final : public WorkloadClient {
     }
   }
 
+  /// The expiry of a sloppy key is not logged, so nodes whose clocks differ can disagree on it.
+  void saw(size_t workload, const Call& call, std::optional<int64_t> token) {
+    if (!cluster_.plan().is_sloppy(key_of(workload, 0))) {
+      checker_.saw_lock(workload, call, token);
+    }
+  }
+
   void look(size_t workload, std::function<void(const Call&, const Shown&)> done) {
     get(workload, 0,
         [this, workload, done = std::move(done)](const Call& call, const Shown& shown) {
           if (shown.is_newest) {
-            checker_.saw_lock(workload, call, shown.value);
+            saw(workload, call, shown.value);
           }
           done(call, shown);
         });
@@ -75,7 +82,7 @@ class LockClient final : public WorkloadClient {
         [this, workload](const Call& call, const Reply&) {
           const Effect& taken = call.effects.front();
           if (call.is_known() && taken.returned == 1) {
-            checker_.saw_lock(workload, call, taken.value);
+            saw(workload, call, taken.value);
             checker_.took(workload, call, cluster_.oracle().write(call.write).expire_at_ms);
             held_ = Held{workload, taken.value, call.began_us + taken.ttl_us};
           }
