@@ -57,11 +57,16 @@ class ThreeNodes(unittest.TestCase):
 
         ways = {
             "RPUSH": lambda client, key: client.rpush(key, "job"),
-            "MULTI": lambda client, key: client.pipeline().incr(f"a:{key}").incr(f"b:{key}").rpush(key, "job").execute(),
+            "MULTI": lambda client, key: (
+                client.pipeline().incr(f"a:{key}").incr(f"b:{key}").rpush(key, "job").execute()
+            ),
             "script": lambda client, key: client.eval("redis.call('RPUSH', ARGV[1], 'job')", 0, key),
             "RENAME": lambda client, key: (client.rpush(f"from:{key}", "job"), client.rename(f"from:{key}", key)),
             "LMOVE": lambda client, key: (client.rpush(f"from:{key}", "job"), client.lmove(f"from:{key}", key)),
-            "SORT": lambda client, key: (client.sadd(f"from:{key}", "job"), client.sort(f"from:{key}", alpha=True, store=key)),
+            "SORT": lambda client, key: (
+                client.sadd(f"from:{key}", "job"),
+                client.sort(f"from:{key}", alpha=True, store=key),
+            ),
             "RESTORE": restore,
         }
         waits = ("BLPOP {0} 0", "BRPOP other:{0} another:{0} {0} 0", "BLMOVE {0} to:{0} LEFT LEFT 0")
@@ -101,9 +106,13 @@ class ThreeNodes(unittest.TestCase):
             waiter = self.block(node, "BLPOP", key, 0)
             client.rpush(key, "a", "b", "c")
             waiter.disconnect()
-            self.assertEqual(client.pipeline(transaction=False).lrange(key, 0, -1).delete(key).execute(), [["b", "c"], 1])
+            self.assertEqual(
+                client.pipeline(transaction=False).lrange(key, 0, -1).delete(key).execute(), [["b", "c"], 1]
+            )
             keys.append(key)
-        wait_until(lambda: not any(client.info("clients")["blocked_clients"] for client in self.clients), 30, "all have left")
+        wait_until(
+            lambda: not any(client.info("clients")["blocked_clients"] for client in self.clients), 30, "all have left"
+        )
         self.assertEqual(self.clients[0].exists(*keys), 0)
 
     def test_a_client_that_gets_a_null_takes_nothing(self):
@@ -129,7 +138,9 @@ class ThreeNodes(unittest.TestCase):
         for _ in range(15):
             key, node, client = self.next_round()
             waiter, number = self.send(node, "BLPOP", key, 0)
-            wait_until(lambda node=node, number=number: "b" in self.listed(node, number)["flags"], 30, "the client is blocked")
+            wait_until(
+                lambda node=node, number=number: "b" in self.listed(node, number)["flags"], 30, "the client is blocked"
+            )
             pusher, _ = self.send((node + 1) % self.NODES, "RPUSH", key, "job")
             unblocked = self.clients[node].client_unblock(number)
             pusher.read_response()
@@ -203,7 +214,9 @@ class ThreeNodes(unittest.TestCase):
         node = self.cluster.nodes[-1]
         with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
             workers = [pool.submit(self.work, self.NODES - 1, command, taken) for command in commands]
-            wait_until(lambda: self.clients[-1].info("clients")["blocked_clients"] == len(commands), 30, "all are blocked")
+            wait_until(
+                lambda: self.clients[-1].info("clients")["blocked_clients"] == len(commands), 30, "all are blocked"
+            )
             pushed = self.push_during(node.kill, client, [popped, moved])
             for worker in workers:
                 worker.result()

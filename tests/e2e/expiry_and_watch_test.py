@@ -55,7 +55,9 @@ class AgreementTests:
         clients = itertools.cycle(self.clients)
         while windows + lost < 10:
             client = next(clients)
-            is_new, _, ttl = client.pipeline(transaction=False).set("rate", 0, px=100, nx=True).incr("rate").pttl("rate").execute()
+            is_new, _, ttl = (
+                client.pipeline(transaction=False).set("rate", 0, px=100, nx=True).incr("rate").pttl("rate").execute()
+            )
             windows += bool(is_new)
             lost += ttl == -1 and client.delete("rate")
         # As on Redis, the key can expire in the instant between the two commands.
@@ -89,7 +91,9 @@ class AgreementTests:
             string, members, fields = (f"event:{number}:{name}" for name in ("string", "members", "fields"))
             client.set(string, 1, px=100)
             client.pipeline().sadd(members, 1).pexpire(members, 100).execute()
-            client.pipeline().hset(fields, "brief", 1).execute_command("HPEXPIRE", fields, 100, "FIELDS", 1, "brief").execute()
+            client.pipeline().hset(fields, "brief", 1).execute_command(
+                "HPEXPIRE", fields, 100, "FIELDS", 1, "brief"
+            ).execute()
             while client.get(string) or client.scard(members) or client.hlen(fields):
                 pass
             expected += [("expired", string), ("expired", members), ("hexpired", fields)]
@@ -100,8 +104,11 @@ class AgreementTests:
 
     def events_until_a_later_expiry(self, listener):
         self.first.set("mark", 1, px=300)
-        return [(channel.partition(":")[2], key) for _, _, channel, key in listener.pushes_until(lambda push: push[3] == "mark")
-                if key.startswith("event:")]
+        return [
+            (channel.partition(":")[2], key)
+            for _, _, channel, key in listener.pushes_until(lambda push: push[3] == "mark")
+            if key.startswith("event:")
+        ]
 
     def test_watch_sees_undone_changes_and_ignores_reaping(self):
         before, undone = ([f"{prefix}:{number}" for number in range(8)] for prefix in ("before", "undone"))
@@ -123,7 +130,9 @@ class AgreementTests:
 
     def test_watch_ignores_what_had_expired_before(self):
         self.first.hset("hash", mapping={"brief": 1, "lasting": 1})
-        self.first.pipeline().set("string", 1, px=1).execute_command("HPEXPIRE", "hash", 1, "FIELDS", 1, "brief").execute()
+        self.first.pipeline().set("string", 1, px=1).execute_command(
+            "HPEXPIRE", "hash", 1, "FIELDS", 1, "brief"
+        ).execute()
         expired_ms = now_ms(self.first) + 20
         wait_until(lambda: now_ms(self.first) > expired_ms, 30, "both have expired")
         watcher = self.watcher("hash", "string")
@@ -180,7 +189,9 @@ class AgreementTests:
             finally:
                 is_over.set()
 
-        *counts, _ = race(*(lambda node=node, key=key: write(node, key) for node, key in zip(self.cluster.nodes, keys)), swap)
+        *counts, _ = race(
+            *(lambda node=node, key=key: write(node, key) for node, key in zip(self.cluster.nodes, keys)), swap
+        )
         halves = zip(connect(self.cluster.nodes[0], db=1).mget(keys), second.mget(keys))
         self.assertEqual([int(one or 0) + int(other or 0) for one, other in halves], counts)
 
@@ -205,7 +216,11 @@ class AgreementTests:
         finally:
             self.cluster.heal()
             self.cluster.settle()
-        wait_until(lambda: all(client.xlen(key) == 0 and client.exists(key) for client in self.clients), 30, "the sides have merged")
+        wait_until(
+            lambda: all(client.xlen(key) == 0 and client.exists(key) for client in self.clients),
+            30,
+            "the sides have merged",
+        )
         self.assertEqual(majority.xinfo_stream(key)["length"], 0)
         self.assertTrue(majority.restore("copy", 0, connect(nodes[0], decode_responses=False).dump(key)))
         self.assertTrue(majority.rename(key, "renamed"))
@@ -230,7 +245,7 @@ class WithoutALeaderTest(unittest.TestCase):
                 disks = [ShimmedDisk(node) for node in cluster.nodes]
                 cluster.start()
                 client, keys = connect(cluster.nodes[0]), [f"key:{number}" for number in range(4)]
-                self.write_and_await_expiry(client, keys, lambda: [disk.turn("read-only") for disk in disks])
+                self.write_and_await_expiry(client, keys, lambda disks=disks: [one.turn("read-only") for one in disks])
                 self.assertEqual([client.get(key) for key in keys], [None] * len(keys))
                 self.assertEqual(client.exists(*keys), 0)
 
@@ -239,7 +254,9 @@ class WithoutALeaderTest(unittest.TestCase):
         client = connect(cluster.nodes[0])
         client.execute_command("KEYSPACE", "SET", "sloppy:*", "SLOPPY", "on", "R", 1, "W", 2)
         client.execute_command("KEYSPACE", "SET", "small:*", "R", 1, "W", 2)
-        self.write_and_await_expiry(client, ["strict", "sloppy:key", "small:key"], lambda: [node.kill() for node in cluster.nodes[1:]])
+        self.write_and_await_expiry(
+            client, ["strict", "sloppy:key", "small:key"], lambda: [node.kill() for node in cluster.nodes[1:]]
+        )
         self.assertEqual(client.execute_command("DGET", "strict", "R", 1)[1], [])
         self.assertIsNone(client.get("sloppy:key"))
         self.assertIsNone(client.get("small:key"))
@@ -291,7 +308,9 @@ class WrongClockTests:
         client = connect(self.right)
         client.set(locks[0], "mine", ex=500)
         client.pipeline().set(seen[0], 1, px=20).sadd(seen[1], 1).pexpire(seen[1], 20).execute()
-        client.pipeline().hset(seen[2], "field", 1).execute_command("HPEXPIRE", seen[2], 20, "FIELDS", 1, "field").execute()
+        client.pipeline().hset(seen[2], "field", 1).execute_command(
+            "HPEXPIRE", seen[2], 20, "FIELDS", 1, "field"
+        ).execute()
         wait_until(lambda: not any(client.exists(key) for key in seen), 30, "the brief keys have expired")
         self.down.kill()
 

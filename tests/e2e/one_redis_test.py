@@ -68,7 +68,9 @@ class OnThreeNodes(unittest.TestCase):
     def test_one_of_several_conflicting_loads_succeeds(self):
         for turn in range(6):
             # The libraries conflict by their own name or by that of their function.
-            codes = [library(f"l{turn}_{number if turn % 2 else ''}", f"f{turn}", number) for number in range(self.NODES)]
+            codes = [
+                library(f"l{turn}_{number if turn % 2 else ''}", f"f{turn}", number) for number in range(self.NODES)
+            ]
             replies = race(*(lambda client=client, code=code: reply_or_error(client, "FUNCTION", "LOAD", code)
                              for client, code in zip(self.clients, codes)))
             winners = [number for number, reply in enumerate(replies) if "already exists" not in reply]

@@ -9,7 +9,13 @@ from harness.cluster import Cluster
 from harness.placement import Placement
 
 ROUNDS = 60
-DIRECTIVES = {"storage-engine": "memory", "workers": 2, "log-groups": 1, "auto-colocation": "no", "request-timeout-ms": 10_000}
+DIRECTIVES = {
+    "storage-engine": "memory",
+    "workers": 2,
+    "log-groups": 1,
+    "auto-colocation": "no",
+    "request-timeout-ms": 10_000,
+}
 
 
 def kinds_of(replies):
@@ -77,8 +83,8 @@ class OrderTests:
 
         for keys in (self.keys[:2], self.keys):  # Only the longer pipelines become transactions.
             self.writer.delete(*keys)
-            for values in repeat_during(lambda: [run(self.writer, "INCR", keys) for _ in range(ROUNDS // 2)],
-                                        lambda: run(self.reader, "GET", keys[::-1])):
+            for values in repeat_during(lambda keys=keys: [run(self.writer, "INCR", keys) for _ in range(ROUNDS // 2)],
+                                        lambda keys=keys: run(self.reader, "GET", keys[::-1])):
                 self.assertEqual(values, sorted(values))
 
     def test_a_message_is_published_after_the_writes_before_it(self):

@@ -30,7 +30,9 @@ async def produce(client: Client, prefix: str, rate: float, pushed: dict[str, se
             pushed[command].add(job)
 
     for job in itertools.count():
-        await asyncio.gather(*(push(command, str(job)) for command in COMMANDS), asyncio.sleep(random.expovariate(rate)))
+        await asyncio.gather(
+            *(push(command, str(job)) for command in COMMANDS), asyncio.sleep(random.expovariate(rate))
+        )
 
 
 async def work(client: Client, prefix: str, command: str, done: list[str]) -> None:
@@ -54,7 +56,9 @@ async def kill_once(cluster: Cluster, number: int, workers: int, rate: float) ->
     pushed: dict[str, set[str]] = {command: set() for command in COMMANDS}
     done: list[str] = []
     await client.ask("XGROUP", "CREATE", f"{prefix}:XREADGROUP", "workers", 0, "MKSTREAM")
-    working = asyncio.gather(*(work(connect(victim), prefix, command, done) for command in COMMANDS for _ in range(workers)))
+    working = asyncio.gather(
+        *(work(connect(victim), prefix, command, done) for command in COMMANDS for _ in range(workers))
+    )
     producing = asyncio.create_task(produce(producer, prefix, rate, pushed))
     await asyncio.sleep(random.uniform(0.5, 1.5))
     await asyncio.to_thread(victim.kill)
@@ -77,7 +81,9 @@ async def kill_once(cluster: Cluster, number: int, workers: int, rate: float) ->
     if any(len(jobs) != len(set(jobs)) for jobs in found.values()):
         sys.exit(f"A job was delivered twice: {found}")
     lost = {command: len(pushed[command].difference(found[command])) for command in COMMANDS}
-    print(f"kill {number + 1}, {victim.name}: {len(done)} of {len(pushed['BRPOP'])} jobs popped, lost {lost}", flush=True)
+    print(
+        f"kill {number + 1}, {victim.name}: {len(done)} of {len(pushed['BRPOP'])} jobs popped, lost {lost}", flush=True
+    )
     return lost
 
 
