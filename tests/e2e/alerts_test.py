@@ -9,6 +9,7 @@ import tempfile
 import unittest
 import urllib.parse
 import urllib.request
+import uuid
 
 import redis
 import yaml
@@ -98,7 +99,7 @@ class AlertsTest(unittest.TestCase):
 
     def use_cluster(self):
         """Sends writes, which fail without a quorum or leave a hint, and a command that always fails."""
-        for command in (("SET", "key", "text"), ("DPUT", "hinted", "", "text", "PX", 1), ("INCR", "key")):
+        for command in (("SET", "key", "text"), ("DPUT", uuid.uuid4().hex, "", "text"), ("INCR", "key")):
             with contextlib.suppress(redis.ResponseError):
                 self.client.execute_command(*command)
 

@@ -65,7 +65,8 @@ class TrackingTest(unittest.TestCase):
             opted_in.ask(*words)
         for words in (["CLIENT", "CACHING", "NO"], ["GET", "a"], ["GET", "user:1"]):
             opted_out.ask(*words)
-        broadcast.ask("SET", "user:own", 1)
+        # A SET would elect a leader, whose first repairs can invalidate the key in spite of NOLOOP.
+        broadcast.ask("DPUT", "user:own", "", 1)
         for key in ("a", "b", "user:1"):
             self.writer.set(key, 1)
         for client in (opted_in, opted_out, broadcast):

@@ -23,15 +23,17 @@ State log_state(const SharedEntry& entry) {
 TEST(LogRecord, GoldenHash) {
   State state = log_state(sample_entry());
   std::string fields(state.siblings[0].value.bytes());
-  // Version 1.0 used the field after the horizon.
+  // Version 1.0 used the field after the horizon, and the list before the prepared transactions.
   fields[fields.find(from_hex("17000000000000000000000000000000")) + 8] = 24;
+  fields.replace(fields.find(from_hex("000119001a")), 1,
+                 from_hex("0113000000000000001400000000000000"));
   state.siblings[0].value = Value::copied(fields);
   std::string bytes;
   record::encode_record(KeyRef{}, state, &bytes);
   EXPECT_EQ(record::hash64(bytes), 10640356805165729677U);
   const auto decoded = decode_log_record(state);
   ASSERT_TRUE(decoded);
-  EXPECT_TRUE(encode_log_record(*decoded) == log_state(sample_entry()));
+  EXPECT_EQ(encode_entry(*decoded->entry).fields, encode_entry(*sample_entry()).fields);
 }
 
 TEST(LogRecord, ARecordOfKindred010IsConvertedWithoutItsOutcomes) {

@@ -172,7 +172,9 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
 }
 
 TEST(NodeFileTest, GoldenBytes) {
-  const std::string bytes = encode(small_cluster());
+  ClusterConfig cluster = small_cluster();
+  cluster.protocol_version = 9;  // That of Kindred 1.0.
+  const std::string bytes = encode(cluster);
   EXPECT_EQ(bytes.size(), 730U);
   EXPECT_EQ(testing_record::hex(bytes.substr(0, 84)),
             "4b494e44524544430800c100000000000000020000000300000000000000090002000000040000000000"
