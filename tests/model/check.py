@@ -12,18 +12,30 @@ import sys
 import tempfile
 
 SEARCHES_AT_ONCE = 2  # Each may use 8 GB.
-# The bounds of each search, the smallest first.
+# The bounds of each search, and the rules without which it must fail.
 LOG_SEARCHES = {
-    "one log with a restart": dict(LAST_CONFIG=0, RESTARTS=1, ELECTIONS=2),
-    "a DPUT and a restart": dict(LAST_CONFIG=0, PUTS=1, COMMANDS=1, RESTARTS=1, ELECTIONS=2),
-    "a DPUT beside a trusting leader": dict(LAST_CONFIG=0, PUTS=1, TRUST=1, COMMANDS=1, ELECTIONS=2),
-    "one log with a data loss": dict(LAST_CONFIG=0, LOSSES=1, ELECTIONS=2),
-    "a transfer with a DPUT": dict(PUTS=1, COMMANDS=0, ELECTIONS=2),
-    "a transfer with R = 1 and a restart": dict(SMALL_READS=1, RESTARTS=1, COMMANDS=1, ELECTIONS=2),
-    "a transfer with a move": dict(MOVES=1, COMMANDS=1, ELECTIONS=2),
-    "a transfer between two commands": dict(ELECTIONS=3),
+    "one log with a restart": (
+        dict(LAST_CONFIG=0, RESTARTS=1, ELECTIONS=2),
+        "OLD_TERMS_REFUSED LATEST_LOG_ADOPTED LEADER_MERGES RESTART_ENDS_TERM GET_AWAITS_LOG DROP_AFTER_APPLY"),
+    "a DPUT and a restart": (
+        dict(LAST_CONFIG=0, PUTS=1, COMMANDS=1, RESTARTS=1, ELECTIONS=2),
+        "REQUEST_AWAITS_REPORT PUT_SENT_AGAIN NEW_LIST_MERGED NAMED_PUT_KEPT"),
+    "a DPUT beside a trusting leader": (
+        dict(LAST_CONFIG=0, PUTS=1, TRUST=1, COMMANDS=1, ELECTIONS=2), "FOLLOWER_OBJECTS TRUST_RETRACTED"),
+    "one log with a data loss": (dict(LAST_CONFIG=0, LOSSES=1, ELECTIONS=2), "LOST_REPLICA_ABSTAINS"),
+    "a transfer with a DPUT": (dict(PUTS=1, COMMANDS=0, ELECTIONS=2), ""),
+    "a transfer with R = 1 and a restart": (
+        dict(SMALL_READS=1, RESTARTS=1, COMMANDS=1, ELECTIONS=2), "MISSED_TRANSFER_MARKED"),
+    "a transfer with a move": (dict(MOVES=1, COMMANDS=1, ELECTIONS=2), "MOVE_COPIES"),
+    "a transfer between two commands": (
+        dict(ELECTIONS=3),
+        "EPOCH_ENDS_TERM SOURCE_STOPS RELEASE_WHEN_DRAINED TARGET_AWAITS_RELEASE GET_CONSULTS_SOURCE END_AFTER_RELEASE"),
 }
-SEARCHES = {"log_groups.pml": LOG_SEARCHES, "blocked_clients.pml": {"a blocked client": dict(ELECTIONS=2)}}
+BLOCKING_SEARCHES = {
+    "a blocked client": (
+        dict(ELECTIONS=2), "SERVED_IN_PUSH RETRY_FINDS_REPLY REPLY_KEPT NODE_KEEPS_ASKING STOP_AT_LEADER NULL_CONFIRMED"),
+}
+SEARCHES = {"log_groups.pml": LOG_SEARCHES, "blocked_clients.pml": BLOCKING_SEARCHES}
 
 
 def path_of(model):
@@ -47,15 +59,17 @@ def search(model, bounds, without=0):
 
 
 def holds(model, name):
-    is_violated, states = search(model, SEARCHES[model][name])
+    is_violated, states = search(model, SEARCHES[model][name][0])
     print(f"{name}: {'FAILED' if is_violated else 'holds'} in {states:,} states", flush=True)
     return not is_violated
 
 
 def is_needed(model, rule, number):
-    failing = next((name for name, bounds in SEARCHES[model].items() if search(model, bounds, number)[0]), None)
-    print(f"without {rule}: " + (f"fails in {failing}" if failing else "FAILED, because it holds"), flush=True)
-    return failing is not None
+    """Only the search that names the rule is run, because one that holds takes minutes."""
+    is_violated = any(search(model, bounds, number)[0]
+                      for bounds, rules in SEARCHES[model].values() if rule in rules.split())
+    print(f"without {rule}: " + ("fails" if is_violated else "FAILED, because no search fails"), flush=True)
+    return is_violated
 
 
 def main():
