@@ -173,6 +173,11 @@ inline start_list(r) {
   if :: waiting == r + 1 -> end_request() :: else fi
 }
 
+/* Each log has a list of its own. Only that of the key's log is modelled. */
+inline start_term(r) {
+  if :: OWNS(r) -> start_list(r) :: else fi
+}
+
 inline resign(r) {
   if
   :: node[r].trusted != 0 && RULE(TRUST_RETRACTED) ->
@@ -180,7 +185,7 @@ inline resign(r) {
     L(r).length = L(r).length - (node[r].trusted == 3 -> 2 : 1)
   :: else
   fi;
-  if :: L(r).leads -> start_list(r) :: else fi;
+  if :: L(r).leads -> start_term(r) :: else fi;
   L(r).leads = 0;
   L(r).established = 0;
   if
@@ -273,8 +278,8 @@ end:
       last_term++;
       resign(r);
       resign(s);
-      start_list(r);
-      start_list(s);
+      start_term(r);
+      start_term(s);
       if
       :: RULE(LATEST_LOG_ADOPTED) &&
          (L(s).last_term > L(r).last_term || HAS_LOG_OF(s, r)) -> copy_log(r, s)
@@ -290,7 +295,7 @@ end:
     :: d_step {
       L(r).leads && SAME_EPOCH(r, s) && (L(s).promise <= L(r).promise || !RULE(OLD_TERMS_REFUSED)) ->
       resign(s);
-      if :: L(s).promise != L(r).promise -> start_list(s) :: else fi;
+      if :: L(s).promise != L(r).promise -> start_term(s) :: else fi;
       L(s).promise = L(r).promise;
       if :: node[r].trusted != 0 && OBJECTS(s) :: else -> copy_log(s, r) fi;
       L(s).released = L(s).released | L(r).released
