@@ -379,6 +379,10 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
                      followers_.is_transferring(now))) {
     return false;
   }
+  if (request.blocking.ticket != 0) {
+    executor_->answer(id);  // The pop has committed, so an error would lose its element.
+    return true;
+  }
   Outcome error = failure(OutcomeCode::kNoQuorumWrite);
   error.needed = std::max(request.replicas, request.synced);
   error.seen = static_cast<uint8_t>(
