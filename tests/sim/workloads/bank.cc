@@ -380,6 +380,7 @@ class BankClient final : public WorkloadClient {
       cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
         record(checker().call(id), is_script, reply);
         checker().call(id).guarantee = Guarantee::kSerializable;
+        excuse_storage_error(id, reply.outcome.code);
         check_reply(id, reply, /*has_time_limit=*/false);
         cluster_.probes().add("strict_pipeline_request");
         cluster_.probes().add("refused_behind_failure", reply.outcome.follows_failure ? 1 : 0);
@@ -387,6 +388,19 @@ class BankClient final : public WorkloadClient {
           think();
         }
       });
+    }
+  }
+
+  /// As in Redis, a pipeline goes on after a write that was refused with MISCONF.
+  void excuse_storage_error(uint32_t id, OutcomeCode code) {
+    using enum OutcomeCode;
+    if (code != kStorageFailed && code != kStorageFull && code != kStorageReadOnly) {
+      return;
+    }
+    for (uint32_t later = id + 1; later < checker().next_id(); ++later) {
+      if (uint32_t& required = checker().call(later).required; required == id) {
+        required = checker().call(id).required;
+      }
     }
   }
 

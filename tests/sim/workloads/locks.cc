@@ -46,9 +46,11 @@ class LockClient final : public WorkloadClient {
     }
   }
 
-  /// The expiry of a sloppy key is not logged, so nodes whose clocks differ can disagree on it.
+  /// A read of a sloppy key or of a minority judges the TTL by its own node's clock.
   void saw(size_t workload, const Call& call, std::optional<int64_t> token) {
-    if (!cluster_.plan().is_sloppy(key_of(workload, 0))) {
+    const Plan& plan = cluster_.plan();
+    if (const uint32_t key = key_of(workload, 0);
+        !plan.is_sloppy(key) && 2U * plan.read_quorum(key) > plan.replicas) {
       checker_.saw_lock(workload, call, token);
     }
   }
