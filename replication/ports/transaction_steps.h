@@ -36,8 +36,8 @@ struct TransactionStep {
     kLock = 0,  // Lock `keys`.
     /// Execute the request's operation on a locked key that was not copied to the coordinator.
     kRun,
-    /// Log the writes in `effects` and those of earlier kRun messages without applying them, and
-    /// unlock the keys that were only read.
+    /// Log the writes in `effects` and those of earlier kRun messages without applying them. All
+    /// keys stay locked, even if there is nothing to log.
     kPrepare,
     /// Confirm that the locks were held throughout, so the reads are valid. Then discard any writes
     /// and unlock all keys.

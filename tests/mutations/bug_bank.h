@@ -265,6 +265,7 @@
   X(holder_not_wounded, "an older transaction waits for a younger one")                            \
   X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \
   X(reader_not_prepared, "a participant that only read is not asked to vote")                      \
+  X(reader_unlocks_early, "a participant that only read unlocks before the decision")              \
   X(vote_before_commit, "a participant votes before its prepare record is committed")              \
   X(prepared_locks_not_restored, "a new leader does not lock prepared keys")                       \
   X(prepared_aborted_alone, "a prepared participant aborts after a timeout")                       \

@@ -107,6 +107,25 @@ TEST_F(TransactionLocks, LockedKeyIsNotSeenExpiredAndThenRevived) {
   EXPECT_EQ(shown(await(reader).state), "10");
 }
 
+// If the SET were answered, a GET of the home key could follow it and still miss the transaction.
+TEST_F(TransactionLocks, ReadKeysStayLockedUntilTheDecisionIsCommitted) {
+  for (const size_t written : {kThird, kNeighbour}) {
+    world_.drops = [](NodeId from, NodeId, const Message& sent) {
+      return from == 1 && carries_entries(sent);
+    };
+    const ClientToken transaction =
+        submit(1, procedure({increment(), increment(written), get(kRemote)}));
+    pass_ms(20);
+    const ClientToken writer = submit(5, set("later", kRemote));
+    pass_ms(20);
+    EXPECT_FALSE(is_answered(writer));
+    heal();
+    EXPECT_EQ(await(transaction).code, OutcomeCode::kOk);
+    EXPECT_EQ(await(writer).code, OutcomeCode::kOk);
+  }
+  expect_idle_after_healing();
+}
+
 TEST_F(TransactionLocks, WaitingTransactionsCheckATtlAgainstTheirStart) {
   set_with_ttl(kRemote, 200);
   const ClientToken holder = submit_suspended({increment(kRemote)});

@@ -1,6 +1,7 @@
 #include "replication/atomic/commit/coordinator.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
@@ -118,6 +119,11 @@ void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies,
                          const BlockedClient* blocked) {
   KINDRED_ASSERT(is_idle() && !awaits_locks(),
                  "A transaction prepares only after it has all its locks.");
+  // If the transaction writes anywhere, even a participant that only read keeps its locks.
+  const bool writes =
+      commits &&
+      (!effects_on_copies.empty() || !staged_.changes(/*of_copies=*/false).empty() ||
+       std::ranges::any_of(participants_ | std::views::values, &Participant::is_written));
   std::map<uint16_t, TransactionStep> steps;
   for (KeyEffect& effect : effects_on_copies) {
     steps[term_.core.topology.log_group(effect.key.partition())].effects.push_back(
@@ -133,12 +139,14 @@ void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies,
   for (auto next = participants_.begin(); next != participants_.end();) {
     auto& [group, participant] = *next;
     TransactionStep& step = steps[group];
-    const bool writes = commits && (participant.is_written || !step.effects.empty());
     if (!participant.is_used) {
       send_abort(group);
       next = participants_.erase(next);
     } else {
       step.kind = writes ? TransactionStep::Kind::kPrepare : TransactionStep::Kind::kValidate;
+      if (!participant.is_written && step.effects.empty()) {
+        readers_.push_back(group);
+      }
       merge_effects({}, &step.effects);
       send(group, std::move(step));
       ++next;
@@ -179,7 +187,8 @@ void RemoteKeys::send(uint16_t group, TransactionStep step, const Operation* ope
   request.interruptions = request_.interruptions;
   if (operation != nullptr) {
     request.operation = std::make_shared<const OwnedOperation>(*operation);
-  } else if (step.kind == TransactionStep::Kind::kPrepare) {
+  } else if (step.kind == TransactionStep::Kind::kPrepare &&
+             !std::ranges::contains(readers_, group)) {
     request.replicas = request_.replicas;
     request.synced = request_.synced;
   } else if (step.kind == TransactionStep::Kind::kLock && request_.site != nullptr) {
@@ -272,10 +281,12 @@ void Decisions::restore() {
   }
 }
 
-void Decisions::add(DecisionRecord record, const ExecuteRequest& request) {
+void Decisions::add(DecisionRecord record, const ExecuteRequest& request,
+                    std::vector<uint16_t> readers) {
   Decision& decision = track(record, term_.open_index());
   decision.replicas = request.replicas;
   decision.synced = request.synced;
+  decision.readers = std::move(readers);
   term_.batch.decisions.push_back(std::move(record));
 }
 
@@ -303,8 +314,10 @@ void Decisions::send_commit(const Decision& decision, uint16_t participant) {
   step.kind = TransactionStep::Kind::kCommit;
   step.transaction = decision.record.transaction;
   ExecuteRequest request;
-  request.replicas = decision.replicas;
-  request.synced = decision.synced;
+  if (!std::ranges::contains(decision.readers, participant)) {
+    request.replicas = decision.replicas;
+    request.synced = decision.synced;
+  }
   const auto then = [this, id = step.transaction, participant](const ExecuteReply& reply, Now now) {
     on_reply(id, participant, reply, now);
   };

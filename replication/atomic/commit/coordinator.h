@@ -65,6 +65,8 @@ class RemoteKeys {
   /// Returns the decision to commit, once all participants have agreed. The caller must log the
   /// record if it lists any participants.
   DecisionRecord take_decision();
+  /// Returns the participants that have only read. It is valid after prepare().
+  const std::vector<uint16_t>& readers() const { return readers_; }
   /// Like StagedTransaction::seen_versions(), for the keys that were not copied.
   void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;
 
@@ -100,6 +102,7 @@ class RemoteKeys {
   StagedTransaction& staged_;
   std::map<uint16_t, Participant> participants_;  // The participants, indexed by group.
   std::vector<uint16_t> unasked_;  // The groups that the next send_locks() must contact.
+  std::vector<uint16_t> readers_;
   std::deque<KeyHolder> names_;
   /// The keys in other groups, indexed by name. The views point into `names_`.
   std::unordered_map<std::string_view, Key> keys_;
@@ -123,8 +126,8 @@ class Decisions {
   /// entries of earlier terms are committed.
   void restore();
   /// Adds a commit decision to the batch for the next log entry. The participants will commit with
-  /// the write quorum (W and DW) of `request`.
-  void add(DecisionRecord record, const ExecuteRequest& request);
+  /// the write quorum (W and DW) of `request`, except for `readers`, which only unlock their keys.
+  void add(DecisionRecord record, const ExecuteRequest& request, std::vector<uint16_t> readers);
   /// Tells participants to commit once the decision is durable, and retries failed messages.
   /// Decisions at log indexes up to `relog_through` are appended again, so that the old entries can
   /// be truncated.
@@ -150,6 +153,7 @@ class Decisions {
     std::vector<uint16_t> unsent;
     uint8_t replicas = 0;
     uint8_t synced = 0;
+    std::vector<uint16_t> readers = {};
     uint64_t retry_at_us = 0;
   };
 

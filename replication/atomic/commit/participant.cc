@@ -137,6 +137,13 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
     phase_ = Phase::kEnded;
     return StepResult::confirmed(StepReply::Status::kOk);
   }
+  if (kind == Kind::kPrepare && request.step->effects.empty() &&
+      staged_->changes(/*of_copies=*/false).empty()) {
+    // There is nothing to log, but the keys stay locked until the decision. A client could
+    // otherwise change one, and then read another key without this transaction's write.
+    staged_->commit_reads();
+    return StepResult::confirmed(StepReply::Status::kOk);
+  }
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
 }
 
@@ -246,9 +253,8 @@ bool Participant::may_prepare() const {
   });
 }
 
-/// Keeps the locks of the written keys, and releases the others.
+/// Locks the written keys, and makes plain reads wait for them.
 void Participant::hold_prepared_keys() {
-  std::vector<const KeyLock*> kept;
   for (const KeyEffect& effect : record_.effects) {
     WorkingKey& key = term_.working_set.get(term_.core.topology.with_partition(effect.key.ref()));
     if (key.lock.holder != nullptr && key.lock.holder != &locks_) {
@@ -260,11 +266,7 @@ void Participant::hold_prepared_keys() {
     KINDRED_ASSERT(is_locked, "A prepared transaction never waits for a lock.");
     key.prepared = effect.highest;
     prepared_keys_.push_back(&key);
-    kept.push_back(&key.lock);
   }
-  std::ranges::sort(kept);
-  locks_.release_if(
-      [&kept](const KeyLock& lock) { return !std::ranges::binary_search(kept, &lock); });
 }
 
 void Participant::log_record() {
@@ -279,7 +281,7 @@ void Participant::log_record() {
 void Participant::resolve(bool commits) {
   if (phase_ == Phase::kActive) {
     // Nothing was prepared here, so just release the locks. Even if the transaction committed, it
-    // did not use this group's keys.
+    // did not write this group's keys.
     phase_ = Phase::kEnded;
   }
   if (phase_ != Phase::kPrepared) {

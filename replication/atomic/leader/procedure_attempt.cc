@@ -261,7 +261,7 @@ ProcedureAttempt::Progress ProcedureAttempt::decide(Decisions& decisions) {
   if (remote_ != nullptr) {
     ++term_.core.metrics.cross_partition_commits;
     if (DecisionRecord decision = remote_->take_decision(); !decision.participants.empty()) {
-      decisions.add(std::move(decision), request_);
+      decisions.add(std::move(decision), request_, remote_->readers());
     }
   }
   return Progress::kEnded;

@@ -92,12 +92,6 @@ void LockOwner::wound() {
   context_.wake(group_);
 }
 
-void LockOwner::release_if(const std::function<bool(const KeyLock&)>& is_released) {
-  for (KeyLock* lock : std::exchange(held_, {})) {
-    is_released(*lock) ? release(*lock) : held_.push_back(lock);
-  }
-}
-
 /// Passes the lock to the oldest waiter. All remaining waiters are younger than the new holder, so
 /// the wound-wait rule lets them keep waiting.
 void LockOwner::release(KeyLock& lock) {

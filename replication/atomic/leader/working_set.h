@@ -54,7 +54,6 @@ class LockOwner {
   /// Tries to take the lock without blocking, and returns true if this owner holds it. Otherwise
   /// the owner joins the lock's queue, unless it is already waiting for a lock.
   [[nodiscard]] bool acquire(KeyLock& lock);
-  void release_if(const std::function<bool(const KeyLock&)>& is_released);
 
   bool is_waiting() const { return awaited_ != nullptr; }
   bool has_waited() const { return has_waited_; }
