@@ -144,7 +144,8 @@ void Forwarder::send(uint16_t group, Queue& queue, Request& request,
   ++message.attempt;
   request.late_reply = nullptr;
   request.sent_by = route;
-  request.poll_at_us = now.mono_us + status_poll_us(core_);
+  // A retry has less time left in which a report of progress can extend its deadline.
+  request.poll_at_us = now.mono_us + status_poll_us(core_) / (message.attempt > 1 ? 2 : 1);
   request.is_poll_unanswered = request.awaits_predecessor = false;
   network_.send(route.next_hop, group, message, transfer_of(request));
 }
