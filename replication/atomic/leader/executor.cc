@@ -812,7 +812,8 @@ bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
   request.large_write.reset();
   request.lock.reset();
   if (outcome) {
-    outcome->read_ms = request.read_ms;
+    // A recorded reply keeps the time of the attempt that was executed.
+    outcome->read_ms = std::max(outcome->read_ms, request.read_ms);
     if (request.read_ms != 0 && request.operation().has_flag(op_flag::kWantHistory)) {
       outcome->detail =
           ReapedHistory{term_.core.round_marks.stamp_floor(request.operation().key.partition)};
