@@ -342,6 +342,22 @@ bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
   return true;
 }
 
+bool RequestRouter::await_leader(CoordinatedOp& op, Now now) {
+  if (divert_to_leader(op, now)) {
+    return true;
+  }
+  // A single replica has no other clock to disagree with.
+  const size_t replicas = core_.topology.replica_count_of(op.key.partition());
+  if (op.is_sloppy() || !asks_for_majority(core_, op) || replicas == 1 ||
+      2U * op.quorum.read.needed <= replicas) {
+    return false;
+  }
+  --core_.metrics.coordinated_reads;
+  restore_operation(op);
+  delay(op, now);
+  return true;
+}
+
 void RequestRouter::leave(CoordinatedOp& op, Now now) {
   const bool stays = op.fallback_for != 0 || op.kind == OpKind::kReadLocal ||
                      op.kind == OpKind::kExplain || op.kind == OpKind::kWaitForReplicas;

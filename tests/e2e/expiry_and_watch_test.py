@@ -8,6 +8,7 @@ import threading
 import time
 import unittest
 
+import redis
 from harness.clients import connect, metric, race
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk
@@ -228,7 +229,7 @@ class AgreementTests:
 
 
 class WithoutALeaderTest(unittest.TestCase):
-    """Reads that need no leader still need none once their key has expired."""
+    """Only a leader can record an expiry. Reads that need no majority, or have no other replica, do without one."""
 
     def write_and_await_expiry(self, client, keys, fault):
         at_ms = now_ms(client) + 500
@@ -237,17 +238,26 @@ class WithoutALeaderTest(unittest.TestCase):
         fault()
         wait_until(lambda: now_ms(client) > at_ms + 20, 30, "the keys have expired")
 
-    def test_on_disks_that_refuse_writes(self):
-        for size in (1, 3):
-            with self.subTest(size=size):
-                cluster = Cluster(size, {"ring-partitions": 16, "durability": "group"})
-                self.addCleanup(cluster.destroy)
-                disks = [ShimmedDisk(node) for node in cluster.nodes]
-                cluster.start()
-                client, keys = connect(cluster.nodes[0]), [f"key:{number}" for number in range(4)]
-                self.write_and_await_expiry(client, keys, lambda disks=disks: [one.turn("read-only") for one in disks])
-                self.assertEqual([client.get(key) for key in keys], [None] * len(keys))
-                self.assertEqual(client.exists(*keys), 0)
+    def expire_on_read_only_disks(self, size):
+        cluster = Cluster(size, {"ring-partitions": 16, "durability": "group"})
+        self.addCleanup(cluster.destroy)
+        disks = [ShimmedDisk(node) for node in cluster.nodes]
+        cluster.start()
+        client = connect(cluster.nodes[0])
+        self.write_and_await_expiry(client, ["key"], lambda: [disk.turn("read-only") for disk in disks])
+        return client, disks
+
+    def test_on_a_single_disk_that_refuses_writes(self):
+        client, _ = self.expire_on_read_only_disks(1)
+        self.assertEqual((client.get("key"), client.exists("key")), (None, 0))
+
+    def test_on_three_disks_that_refuse_writes(self):
+        client, disks = self.expire_on_read_only_disks(3)
+        self.assertRaisesRegex(redis.ResponseError, "^NOQUORUM", client.get, "key")
+        for disk in disks:
+            disk.turn("sound")
+        wait_until(lambda: client.pipeline(transaction=False).get("key").execute(raise_on_error=False) == [None], 60,
+                   "the expiry is recorded")
 
     def test_in_a_minority(self):
         cluster = self.enterContext(Cluster(3, DIRECTIVES))

@@ -576,7 +576,7 @@ void Reads::complete(Op& op, Now now) {
   // Behind a barrier, other nodes may already show the flush or swap. The leader waits for it.
   const bool awaits_barrier = core_.topology.cluster().barrier != 0 && op.kind == OpKind::kRead &&
                               !op.is_versioned && op.spec.as_configured();
-  if ((awaits_barrier || is_expiry_undecided(op, now)) && parts_.router.divert_to_leader(op, now)) {
+  if ((awaits_barrier || is_expiry_undecided(op, now)) && parts_.router.await_leader(op, now)) {
     return;
   }
   const bool is_local_watch = op.is_local() && (op.flags & op_flag::kWantFingerprint) != 0;

@@ -51,9 +51,10 @@ std::vector<Call> with_repeats(std::vector<Call> calls) {
 /// since.
 uint64_t latest_clock_ms(SimCluster& cluster) {
   uint64_t latest_ms = cluster.oracle().highest_clock_ms();
-  for (SimNode* node : cluster.members()) {
-    if (node->is_ready()) {
-      latest_ms = std::max(latest_ms, node->now().cluster_ms);
+  for (Number number = 1; number <= cluster.node_count(); ++number) {
+    // A node that is leaving may still lead.
+    if (const SimNode& node = cluster.node(number); node.is_ready()) {
+      latest_ms = std::max(latest_ms, node.now().cluster_ms);
     }
   }
   return latest_ms;

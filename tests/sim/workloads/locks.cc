@@ -46,7 +46,7 @@ class LockClient final : public WorkloadClient {
     }
   }
 
-  /// A read of a sloppy key or of a minority judges the TTL by its own node's clock.
+  /// Reads of a sloppy key or of a minority can go backwards.
   void saw(size_t workload, const Call& call, std::optional<int64_t> token) {
     const Plan& plan = cluster_.plan();
     if (const uint32_t key = key_of(workload, 0);
