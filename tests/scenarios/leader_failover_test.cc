@@ -115,6 +115,21 @@ TEST_F(Failover, LateReplyOfTheOldLeaderReplacesOneThatTheLogOmits) {
   EXPECT_EQ(read(3), "3");
 }
 
+// Without that time, the client's node would check the key's TTL against its own clock.
+TEST_F(Failover, RetriedReadKeepsTheTimeOfItsExecution) {
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<ExecuteReply>(message) != nullptr;
+  };
+  submit(3, increment(), 1);
+  const ClientToken token = submit(3, get(), 1);
+  pass_ms(20);
+  const uint64_t executed_by_ms = world_.now.cluster_ms;
+  heal();
+  const uint64_t read_ms = await(token).read_ms;
+  EXPECT_NE(read_ms, 0U);
+  EXPECT_LE(read_ms, executed_by_ms);
+}
+
 TEST_F(Failover, LateReplyIsNotUsedOnceAnotherAttemptMayHaveExecuted) {
   using Status = ExecuteReply::Status;
   ExecuteRequest sent;
