@@ -33,6 +33,13 @@ bool exceeds_replicas(const ExecuteRequest& request, uint8_t replica_count) {
   });
 }
 
+bool has_reply_to(const ReplicatedLog& log, const RequestId& request) {
+  return std::ranges::any_of(
+      log.entries_after(log.base().position.index), [&](const SharedEntry& entry) {
+        return std::ranges::contains(entry->replies, request, &LoggedReply::request);
+      });
+}
+
 }  // namespace
 
 Leader::Leader(LogContext& context, GroupLog& log, Now now)
@@ -346,7 +353,8 @@ bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
              return one.second == request.step->transaction;
            });
   }
-  return (request.is_in_doubt && request.id.sequence <= skippable_) ||
+  return (request.is_in_doubt && request.id.sequence <= skippable_ &&
+          !has_reply_to(log_.entries(), request.id)) ||
          (request.operation->operation.modification == Modification::kProcedure &&
           executor_->decisions()->may_lack_replicas(request.id));
 }
