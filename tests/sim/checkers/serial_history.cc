@@ -391,7 +391,8 @@ bool SerialSearch::waits_for_predecessor(const Prefix& prefix, size_t index) con
   return next.pipeline != 0 &&
          std::any_of(prefix.open.begin(), prefix.open.end(), [&](size_t other) {
            const Transaction& earlier = *at(other).source;
-           return earlier.pipeline == next.pipeline && earlier.id < next.id && earlier.is_known();
+           return earlier.pipeline == next.pipeline && earlier.id < next.id && earlier.is_known() &&
+                  !(earlier.overlaps_reads && next.overlaps_reads);
          });
 }
 

@@ -42,6 +42,9 @@ struct Transaction {
   uint64_t began_us = 0;
   uint64_t ended_us = kUnknown;  // If kUnknown, the request may take effect at any time, or never.
   std::vector<Command> commands;
+  /// True for a plain read of a key whose W is below a majority. Such reads of one pipeline run in
+  /// any order.
+  bool overlaps_reads = false;
   bool is_plain = false;       // True for a lone GET, LRANGE or SET.
   bool is_leaderless = false;  // True if the request may have run without a leader.
   /// If not 0, transactions with this number take effect in the order of their `id`.

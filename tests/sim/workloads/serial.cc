@@ -269,7 +269,11 @@ class SerialClient final : public WorkloadClient {
         take_results(reply.outcome, ended.commands);
       } else {
         take_result(reply.outcome, ended.commands.front());
-        ended.is_leaderless = is_leaderless(ended.commands.front(), reply.outcome);
+        const Command& command = ended.commands.front();
+        ended.is_leaderless = is_leaderless(command, reply.outcome);
+        ended.overlaps_reads = (command.kind == kGet || command.kind == kRange) &&
+                               2U * cluster_.plan().write_quorum(key_of(workload_, command.key)) <=
+                                   cluster_.plan().replicas;
       }
     } else {
       leave_node();
