@@ -224,6 +224,8 @@ class GrowAndShrinkTest(unittest.TestCase):
                         load.start()
             self.shrink_to(3)
             self.assert_shares_are_even()
+            wait_until(lambda: all(load.error or len(load.acknowledged) > 500 for load in loads), 60,
+                       "there are enough writes to check")
         finally:
             for load in loads:
                 load.finish()

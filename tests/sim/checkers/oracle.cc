@@ -727,6 +727,11 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
                   [&](uint32_t dot) { return knows(history.reaped_dots, dot); })) {
     return;  // The value expired and was reaped.
   }
+  if (write.expire_at_ms != 0 && std::ranges::any_of(state.siblings, [&](const Sibling& one) {
+        return one.expire_at_ms == kEndedKeyMs && one.dot > last.dot;
+      })) {
+    return;  // Its expiry was recorded, perhaps in the same log entry.
+  }
   if (write.may_delete()) {
     return;  // check_siblings() verifies that the deleted versions are gone.
   }
