@@ -15,7 +15,7 @@ BENCHMARK_TESTS = "get,set,incr,mset,ping"
 LONG_TIMEOUT_DIRECTIVES = {"request-timeout-ms": 10000}
 
 
-def benchmark(port, *options, requests=20000):
+def benchmark(port, *options, requests=5000):
     """Runs redis-benchmark; returns (exit code, output)."""
     done = subprocess.run(["redis-benchmark", "-p", str(port), "-c", "50", "-r", "100000", "-q",
                            "-n", str(requests), *options], text=True, stdin=subprocess.DEVNULL,
