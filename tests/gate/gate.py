@@ -234,12 +234,21 @@ def fuzz(log, seconds, cases, *names, env=None):
     return script(log, "tests/fuzz/run.py", "--seconds", seconds, "--cases", cases, "--seed", 1, *names, env=env)
 
 
-def stage_fuzz(log):
-    """Sends generated commands and scripts to servers with address and UB sanitizers."""
-    if not build(log, ASAN, ["kindred-server"]):
+def fuzz_server(log, preset):
+    if not build(log, preset, ["kindred-server"]):
         return Tally(failed=1)
     return fuzz(log, 60, 1000, "commands", "counters", "lua",
-                env={"KINDRED_SERVER": str(program(ASAN, "kindred-server"))})
+                env={"KINDRED_SERVER": str(program(preset, "kindred-server"))})
+
+
+def stage_fuzz(log):
+    """Sends generated commands and scripts to servers."""
+    return fuzz_server(log, "release")
+
+
+def stage_fuzz_sanitized(log):
+    """Sends generated commands and scripts to servers with address and UB sanitizers."""
+    return fuzz_server(log, ASAN)
 
 
 def stage_fuzz_decoders(log):
@@ -331,6 +340,7 @@ CI_STAGES = {
 }
 STAGES = {
     **CI_STAGES,
+    "fuzz-sanitized": stage_fuzz_sanitized,
     "fuzz-decoders": stage_fuzz_decoders,
     ASAN: stage_asan,
     "tsan": stage_tsan,
