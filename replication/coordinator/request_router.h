@@ -27,7 +27,7 @@ class RequestRouter {
   /// false, having done nothing, if the request does not use majority quorums or no leader is
   /// available.
   [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
-  /// Like divert_to_leader(), but a strict read of a majority waits for an election.
+  /// Like divert_to_leader(), but waits for an election if the read is strict and R is a majority.
   [[nodiscard]] bool await_leader(CoordinatedOp& op, Now now);
   /// Returns true if SWAPDB has given the request's database number to another database.
   bool is_swapped(const CoordinatedOp& op) const;

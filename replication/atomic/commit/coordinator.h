@@ -65,7 +65,7 @@ class RemoteKeys {
   /// Returns the decision to commit, once all participants have agreed. The caller must log the
   /// record if it lists any participants.
   DecisionRecord take_decision();
-  /// Returns the participants that have only read. It is valid after prepare().
+  /// Returns the groups whose keys the transaction has read but not written. Call prepare() first.
   const std::vector<uint16_t>& readers() const { return readers_; }
   /// Like StagedTransaction::seen_versions(), for the keys that were not copied.
   void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;

@@ -46,7 +46,7 @@ class LockClient final : public WorkloadClient {
     }
   }
 
-  /// Reads of a sloppy key or of a minority can go backwards.
+  /// Skips sloppy keys and keys with R below a majority, whose reads may return an older value.
   void saw(size_t workload, const Call& call, std::optional<int64_t> token) {
     const Plan& plan = cluster_.plan();
     if (const uint32_t key = key_of(workload, 0);
