@@ -559,6 +559,8 @@ void RequestRouter::wait_for_log(CoordinatedOp& op, const core::GroupLogs::Pendi
     // A replica with a full disk may have dropped an acknowledged write, so another one must read.
     const bool may_be_stale = core_.storage.is_deleting_only && is_read(waited.kind) &&
                               !waited.is_sloppy() && !waited.is_local();
+    // A local read goes on, but its reply must not claim to include every acknowledged write.
+    waited.is_leaderless |= !is_decided && waited.is_local() && waited.kind == OpKind::kRead;
     is_decided || (!may_be_stale && fall_back(core_, waited))
         ? begin(waited, waited.operation, later)
         : on_log_undecided(waited, later);
