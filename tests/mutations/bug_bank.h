@@ -266,6 +266,10 @@
   X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \
   X(reader_not_prepared, "a participant that only read is not asked to vote")                      \
   X(reader_unlocks_early, "a participant that only read unlocks before the decision")              \
+  X(committed_pop_refused, "a committed pop gets NOQUORUM if it misses a large W")                 \
+  X(retried_read_loses_time, "a retried read is judged by the client's clock")                     \
+  X(logged_retry_unconfirmed, "a retry gets NOQUORUM although its entry is in the log")            \
+  X(expiry_read_without_leader, "a strict read judges an expiry without a leader")                 \
   X(vote_before_commit, "a participant votes before its prepare record is committed")              \
   X(prepared_locks_not_restored, "a new leader does not lock prepared keys")                       \
   X(prepared_aborted_alone, "a prepared participant aborts after a timeout")                       \

@@ -298,5 +298,14 @@ TEST_F(BlockedClients, WaitAtTheNextLeader) {
   EXPECT_EQ(job_of(client), "a");
 }
 
+TEST_F(BlockedClients, CommittedPopIsDeliveredAlthoughItMissesALargeWriteQuorum) {
+  configure_quorum({.read = 2, .write = 3});
+  Client client = block(4);
+  world_.peer(3).stalls_log = true;
+  const ClientToken pushed = submit(5, push({"job"}));
+  EXPECT_EQ(job_of(client), "job");
+  EXPECT_EQ(await(pushed).code, OutcomeCode::kNoQuorumWrite);
+}
+
 }  // namespace
 }  // namespace kindred::leader_test

@@ -130,6 +130,40 @@ TEST_F(Failover, RetriedReadKeepsTheTimeOfItsExecution) {
   EXPECT_LE(read_ms, executed_by_ms);
 }
 
+TEST_F(Failover, RetryConfirmsALargeWriteQuorumWhileItsEntryIsInTheLog) {
+  // The log drops a request whose id is higher than the next one's, because its clock was ahead.
+  world_.now.cluster_ms += 5000;
+  run(5, increment(kOther));
+  world_.now.cluster_ms -= 5000;
+  pass_ms(2000);
+  world_.drops = [](NodeId from, NodeId, const Message& message) {
+    return from == 1 && leader_body<ExecuteReply>(message) != nullptr;
+  };
+  Operation everywhere = increment();
+  everywhere.quorum.w = 3;
+  const ClientToken token = submit(4, everywhere);
+  pass_ms(5);
+  shard(1).yield();
+  const Outcome outcome = await(token);
+  EXPECT_EQ(outcome.code, OutcomeCode::kOk);
+  EXPECT_EQ(outcome.integer, 1);
+}
+
+TEST_F(Failover, ReadOfAnExpiredKeyFailsUntilALeaderHasRecordedTheExpiry) {
+  Operation expiring = set("v");
+  expiring.expire_at_ms = world_.now.cluster_ms + 100;
+  run(1, expiring);
+  pass_ms(50);
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<VoteRequest>(message) != nullptr;
+  };
+  take_down(1);
+  pass_ms(100);
+  EXPECT_EQ(await(submit(2, get())).code, OutcomeCode::kNoQuorumRead);
+  heal();
+  EXPECT_EQ(read(2), "nil");
+}
+
 TEST_F(Failover, LateReplyIsNotUsedOnceAnotherAttemptMayHaveExecuted) {
   using Status = ExecuteReply::Status;
   ExecuteRequest sent;
