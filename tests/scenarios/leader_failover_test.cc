@@ -136,14 +136,17 @@ TEST_F(Failover, RetryConfirmsALargeWriteQuorumWhileItsEntryIsInTheLog) {
   run(5, increment(kOther));
   world_.now.cluster_ms -= 5000;
   pass_ms(2000);
-  world_.drops = [](NodeId from, NodeId, const Message& message) {
-    return from == 1 && leader_body<ExecuteReply>(message) != nullptr;
+  // The entry stays in the log, and the first leader never learns that node 3 has it.
+  world_.peer(2).stalls_checkpoints = world_.peer(3).stalls_checkpoints = true;
+  world_.drops = [](NodeId from, NodeId to, const Message& message) {
+    return from == 3 && to == 1 && leader_body<AppendReply>(message) != nullptr;
   };
   Operation everywhere = increment();
   everywhere.quorum.w = 3;
   const ClientToken token = submit(4, everywhere);
   pass_ms(5);
-  shard(1).yield();
+  world_.restart(1);
+  heal();
   const Outcome outcome = await(token);
   EXPECT_EQ(outcome.code, OutcomeCode::kOk);
   EXPECT_EQ(outcome.integer, 1);
