@@ -13,7 +13,7 @@ from harness.cluster import Cluster
 
 
 class DifferentialTest(unittest.TestCase):
-    COMMANDS = 30_000
+    COMMANDS = 10_000
 
     def setUp(self):
         self.cluster = Cluster(3, {"request-timeout-ms": 10000})

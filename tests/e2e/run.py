@@ -25,7 +25,13 @@ CORE_FILES = {f"{name}_test.py" for name in """
 # These files need all processors and run alone. A node that gets no processor time cannot be told from a hung one.
 EXCLUSIVE_FILES = {"large_transactions_test.py"}
 # These files take minutes, and start early so that the run does not end with one of them alone.
-LONG_FILES = {"stored_data_test.py"}
+LONG_FILES = {"stored_data_test.py", "disk_space_test.py"}
+# CI would take too long with the tests whose names contain one of these, so only the release check runs them.
+RELEASE_TESTS = """
+    backup_into_three_nodes churn_test. command_costs_test. disk_space_test. test_an_interrupted_import_resumes
+    test_benchmark_with_threads test_bytes_flipped_in_the_files_of_a_stopped_node test_redis_benchmark_as_it_is
+    test_random_reads_of_three_times_the_memory_budget test_what_failed_before_the_interruption_is_tried_again
+    test_word_list_in_by_one_node ThreeNodesToolsTest.test_benchmark_one_request_at_a_time""".split()
 
 
 class Result(unittest.TextTestResult):
@@ -46,27 +52,41 @@ class Result(unittest.TextTestResult):
         self.stream.writeln(f"   {test.id()}: {time.monotonic() - self._started:.1f} s")
 
 
-def discover(patterns, folder, files):
+def each_test(suite):
+    for one in suite:
+        yield from each_test(one) if isinstance(one, unittest.TestSuite) else [one]
+
+
+def group_of(test, file):
+    if any(text in test.id() for text in RELEASE_TESTS):
+        return "release"
+    return "core" if file in CORE_FILES else "extended"
+
+
+def discover(patterns, folder, files, group=None):
+    """With a group, `files` must name one file."""
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{pattern}*" for pattern in patterns] or None
-    return loader.discover(str(folder), pattern=files)
+    tests = each_test(loader.discover(str(folder), pattern=files))
+    return unittest.TestSuite(test for test in tests if group in (None, group_of(test, files)))
 
 
-def run_here(patterns, folder, files):
+def run_here(patterns, folder, files, group=None):
     Cluster.DEFAULT_DIRECTIVES = {"workers": 2}  # Requests must pass between workers, even on a small machine.
     runner = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result)
-    result = runner.run(discover(patterns, folder, files))
+    result = runner.run(discover(patterns, folder, files, group))
     return tally.Tally(result.passed, len(result.failures) + len(result.errors), len(result.skipped))
 
 
 def run_in_parallel(patterns, jobs, group):
     """Runs each file in a process of its own. The failures are repeated at the end."""
     def run(name):
-        return subprocess.run([sys.executable, __file__, "--file", name, *patterns], check=False, text=True,
+        command = [sys.executable, __file__, "--file", name, *(["--group", group] if group else []), *patterns]
+        return subprocess.run(command, check=False, text=True,
                               errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
-    names = [path.name for path in sorted(HERE.glob(FILES)) if discover(patterns, HERE, path.name).countTestCases()]
-    names = [name for name in names if group in (None, "core" if name in CORE_FILES else "extended")]
+    names = [path.name for path in sorted(HERE.glob(FILES))
+             if discover(patterns, HERE, path.name, group).countTestCases()]
     total, failures = tally.Tally(), []
     pool = concurrent.futures.ThreadPoolExecutor(jobs)
     try:
@@ -105,10 +125,10 @@ if __name__ == "__main__":
     parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="run tests whose name contains this text")
     parser.add_argument("--jobs", type=int, default=1, help="files that run at once (1)")
     parser.add_argument("--file", help="only this file, such as ring_test.py")
-    parser.add_argument("--group", choices=("core", "extended"), help="only the core files, or only the others")
+    parser.add_argument("--group", choices=("core", "extended", "release"), help="only the tests of this stage")
     options = parser.parse_args()
     if options.file:
-        sys.exit(report(run_here(options.patterns, HERE, options.file), may_skip_all=True))
+        sys.exit(report(run_here(options.patterns, HERE, options.file, options.group), may_skip_all=True))
     if options.jobs > 1 or options.group:
         sys.exit(report(run_in_parallel(options.patterns, options.jobs, options.group)))
     sys.exit(main(options.patterns))

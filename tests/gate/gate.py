@@ -216,10 +216,17 @@ def stage_e2e_core(log):
 
 
 def stage_e2e_extended(log):
-    """Runs the remaining end-to-end tests."""
+    """Runs most other end-to-end tests."""
     if not build(log, "release"):
         return Tally(failed=1)
     return end_to_end(log, "extended")
+
+
+def stage_e2e_release(log):
+    """Runs the end-to-end tests that take too long for CI."""
+    if not build(log, "release"):
+        return Tally(failed=1)
+    return end_to_end(log, "release")
 
 
 def stage_instructions(log):
@@ -340,6 +347,7 @@ CI_STAGES = {
 }
 STAGES = {
     **CI_STAGES,
+    "e2e-release": stage_e2e_release,
     "fuzz-sanitized": stage_fuzz_sanitized,
     "fuzz-decoders": stage_fuzz_decoders,
     ASAN: stage_asan,
