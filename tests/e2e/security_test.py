@@ -222,6 +222,9 @@ class ChangeOfRightsTest(unittest.TestCase):
         for node in (second, third):
             node.wait_ready()
             self.assertIn("Ignoring requirepass", node.log())
+        # Two replicas have lost their data, so reads fail until they have been bootstrapped.
+        wait_until(lambda: all(connect(node, password="three").info("kindred")["ready"] for node in self.cluster.nodes),
+                   30, "all nodes are ready")
         self.check_password("three", "two", "unknown", None)
 
     def test_a_restarted_node_learns_the_users_before_it_serves(self):
