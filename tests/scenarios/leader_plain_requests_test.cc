@@ -155,10 +155,13 @@ TEST_F(PlainRequests, HashWriteSucceedsWheneverTheDiskFills) {
 }
 
 TEST_F(PlainRequests, CommandSeesAnEarlierSet) {
-  for (NodeId node = 1; node <= 4; ++node) {
-    run(1, increment());
-    run(node, set("10"));
-    EXPECT_EQ(run(1, increment()).integer, 11);
+  for (const SloppyQuorum sloppy : {SloppyQuorum::kNo, SloppyQuorum::kYes}) {
+    configure_quorum({.sloppy = sloppy});  // A sloppy SET bypasses the log.
+    for (NodeId node = 1; node <= 4; ++node) {
+      run(1, increment());
+      run(node, set("10"));
+      EXPECT_EQ(run(1, increment()).integer, 11);
+    }
   }
 }
 

@@ -86,7 +86,7 @@ TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
   const State kept = held(world.peer(2), mark_key);
   world.peers[1] = std::make_unique<Peer>(world, 2);
   world.install_at(world.peer(2), 1);
-  configure(world, 50, false);
+  configure(world, 50, /*sloppy=*/true);  // Only a sloppy SET takes its timestamp at node 2.
   world.peer(2).hold(mark_key, kept, world.now);
   world.peer(2).shard().set_alive(3, false, world.now);
   world.peer(2).shard().submit(1, set_of(key, "acknowledged"), slow);

@@ -738,11 +738,11 @@ TEST(ReapScenarios, AWriteAfterTheVoteIsKept) {
     }
     is_written = true;
     world.later([&] {
-      Operation set;
-      set.kind = OpKind::kSet;
-      set.key = key;
-      set.value = Value::borrowed("value");
-      world.peer(3).shard().submit(1, set, world.now);
+      Operation put;
+      put.kind = OpKind::kPut;
+      put.key = key;
+      put.value = Value::borrowed("value");
+      world.peer(3).shard().submit(1, put, world.now);
     });
   };
   reap(world);

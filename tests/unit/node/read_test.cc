@@ -61,7 +61,7 @@ TEST(Read, ExcludesLaterLocalWrites) {
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "before"));
   const ClientToken token = node.submit(Node::read());
   node.answer(node.ports.take<Fetch>()[0], State{});
-  node.submit(Node::set("after"));
+  node.submit(Node::put("after"));
   node.answer(node.ports.take<Fetch>()[0], node.ports.held("k"));
   ASSERT_TRUE(node.replied(token));
   ASSERT_EQ(node.outcome(token).state.siblings.size(), 1U);
