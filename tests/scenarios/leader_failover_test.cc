@@ -131,7 +131,8 @@ TEST_F(Failover, RetriedReadKeepsTheTimeOfItsExecution) {
 }
 
 TEST_F(Failover, RetryConfirmsALargeWriteQuorumWhileItsEntryIsInTheLog) {
-  // The log drops a request whose id is higher than the next one's, because its clock was ahead.
+  // Request ids follow the clock. After this entry is truncated, the next request has a lower id
+  // than a truncated one, so its id alone cannot show that its entry is still in the log.
   world_.now.cluster_ms += 5000;
   run(5, increment(kOther));
   world_.now.cluster_ms -= 5000;

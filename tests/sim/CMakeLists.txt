@@ -69,6 +69,8 @@ kindred_serial_seed(failed_key_check_is_not_repeated_forever 9490)
 function(kindred_site_seed name seed seconds)
   add_test(NAME sim_${name}_test COMMAND kindred-sim --sites --seeds 1 --first-seed ${seed} --seconds ${seconds})
 endfunction()
+add_test(NAME sim_local_read_after_restart_test
+  COMMAND kindred-sim --sites --seeds 1 --first-seed 1000404 --clients sums)
 kindred_site_seed(atomic_result_reaches_new_replica 136 10)
 kindred_site_seed(atomic_result_survives_restart 7292 30)
 kindred_site_seed(rumour_after_wan_outage 4508 15)
