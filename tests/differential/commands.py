@@ -76,6 +76,8 @@ def without_extreme_integers(words):
 
 
 def may_be_corrupted(words):
+    if words[0] == b"GETEX":
+        return False  # A short TTL would run out during the comparison.
     if b"IFDEQ" in words or b"IFDNE" in words:
         return False  # Redis 8.8 sends two replies to SET with GET and an invalid digest.
     # A corrupted lexicographic command could run on members with different scores, and a long value would make
@@ -277,6 +279,22 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
             [b"SET", self._key(), self._value(), b"KEEPTTL"],
             [b"APPEND", self._key(), self._value()],
             [b"GETDEL", self._key()],
+        ]), exactly
+
+    def make_getex(self):
+        options = self._random.choice([[], [b"PERSIST"], [b"PX", b"%d" % FAR_MS], [b"PXAT", b"1"]])
+        return [b"GETEX", self._key(), *options], exactly
+
+    def make_bits(self):
+        offset = b"%d" % self._random.randrange(200)
+        field = [self._random.choice([b"u1", b"i5", b"u8", b"i64"]), offset]
+        number = self._random.choice([b"0", b"1", b"-1", b"100", b"300"])
+        overflow = [b"OVERFLOW", self._random.choice([b"WRAP", b"SAT", b"FAIL"])]
+        return self._random.choice([
+            [b"SETBIT", self._key(), offset, number],
+            [b"GETBIT", self._key(), offset],
+            [b"BITFIELD", self._key(), *overflow, b"SET", *field, number],
+            [b"BITFIELD", self._key(), *overflow, b"INCRBY", *field, number, b"GET", *field],
         ]), exactly
 
     def make_expiry(self):

@@ -41,13 +41,13 @@ void apply_edit(StringEdit* edit, auto* string) {
     return edit->patch.empty() ? string->touch() : string->write(offset, edit->patch);
   }
   // As in Redis, the string grows to fit every write, even one that then fails with an overflow.
-  edit->are_bits_changed = edit->size != string->size();
+  const bool has_grown = edit->size != string->size();
   for (const BitfieldOp& field : edit->fields) {
     const std::string before = string->read(field.first_byte(), field.byte_count());
     std::string after = before;
     edit->field_results.push_back(run_bitfield(field.within_its_bytes(), after));
-    edit->are_bits_changed |= after != before;
     if (field.writes()) {
+      edit->are_bits_changed |= edit->field_results.back() && (has_grown || after != before);
       string->write(field.first_byte(), after);
     }
   }
