@@ -1,3 +1,7 @@
+if(KINDRED_SANITIZE)  # Optimising this code doubles its build, and the tests spend their time in the replication code.
+  add_compile_options(-O0)
+endif()
+
 # Each library and each module is listed after those that it depends on.
 kindred_library(storage MODULES io report storage backup restore
   DEPENDS kindred_api kindred_protocol PkgConfig::LIBUV nlohmann_json::nlohmann_json)

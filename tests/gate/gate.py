@@ -11,6 +11,7 @@ import os
 import shutil
 import subprocess
 import sys
+import threading
 import time
 
 import bug_bank
@@ -144,10 +145,21 @@ def build_tsan(log):
 
 
 def build_bug_bank(log):
+    """The options are those of the release build, so that the compiler cache has the files without planted bugs."""
     steps = ([PYTHON, "tests/mutations/instrument.py"],
-             ["cmake", "-S", "build/bug-bank", "--preset", "release", "--log-level=WARNING"],
+             ["cmake", "-S", "build/bug-bank", "--preset", "release", "-DKINDRED_WERROR=True", "--log-level=WARNING"],
              ["ninja", "-C", bug_bank.BUILD, "-j", os.cpu_count(), "kindred-sim", *bug_bank.test_programs()])
     return all(runner.run(log, step)[0] == 0 for step in steps)
+
+
+def build_in_idle_time():
+    """Makes the builds of LATE_STAGES at the lowest priority. Those stages build again, and report any error."""
+    os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)  # On Linux, that is this thread and its children.
+    log = runner.Log("idle-builds", is_shown=False)
+    build(log, ASAN)
+    build_tsan(log)
+    build_bug_bank(log)
+    log.close()
 
 
 # ---- stages ----
@@ -345,20 +357,23 @@ CI_STAGES = {
     "instructions": stage_instructions,
     "fuzz": stage_fuzz,
 }
-STAGES = {
-    **CI_STAGES,
-    "e2e-release": stage_e2e_release,
+LATE_STAGES = {
     "fuzz-sanitized": stage_fuzz_sanitized,
     "fuzz-decoders": stage_fuzz_decoders,
     ASAN: stage_asan,
     "tsan": stage_tsan,
     "bug-bank": stage_bug_bank,
+}
+STAGES = {
+    **CI_STAGES,
+    "e2e-release": stage_e2e_release,
     "model": stage_model,
     "upgrade": stage_upgrade,
     "differential": stage_differential,
     "redis-suite": stage_redis_suite,
     "installation": stage_installation,
     "deploy": stage_deploy,
+    **LATE_STAGES,
 }
 
 
@@ -379,6 +394,20 @@ def run_stage(name, stage):
     return result
 
 
+def run_stages(names):
+    """Many stages leave the processors idle for much of their time, which serves the builds of later ones."""
+    builder = threading.Thread(target=build_in_idle_time, daemon=True)
+    if ASAN in names and next(iter(names)) not in LATE_STAGES:
+        builder.start()
+    results = {}
+    for name in names:
+        if name in LATE_STAGES and builder.is_alive():
+            print("== waiting for the builds in build/test-results/idle-builds.log", flush=True)
+            builder.join()
+        results[name] = run_stage(name, STAGES[name])
+    return results
+
+
 def main(arguments):
     parser = argparse.ArgumentParser(prog="./kindred test", description="Without arguments, runs the core stages.")
     parser.add_argument("--all", action="store_true", help="run the stages of CI")
@@ -397,7 +426,7 @@ def main(arguments):
         provide_tools()  # Without them, the tests that compare with newer servers are skipped.
     started = time.monotonic()
     names = options.stages or (STAGES if options.release else CI_STAGES if options.all else CORE_STAGES)
-    results = {name: run_stage(name, STAGES[name]) for name in names}
+    results = run_stages(names)
     total = sum(results.values(), Tally())
     if failed := [name for name, result in results.items() if result.failed]:
         print(f"To repeat what failed: ./kindred {'release-check' if options.release else 'test'} {' '.join(failed)}")

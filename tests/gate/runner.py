@@ -15,13 +15,14 @@ SECONDS_BETWEEN_SIGNS_OF_LIFE = 15
 class Log:
     """A stage's log. Every line is echoed on a terminal; otherwise only occasional lines are."""
 
-    def __init__(self, stage):
+    def __init__(self, stage, is_shown=True):
         RESULTS.mkdir(parents=True, exist_ok=True)
         self.path = RESULTS / f"{stage}.log"
         self._file = self.path.open("w", encoding="utf-8")
         self._stage = stage
         self._shown_at = time.monotonic()
-        self._terminal = sys.stdout.isatty()
+        self._is_shown = is_shown
+        self._terminal = is_shown and sys.stdout.isatty()
 
     def write(self, line):
         self._file.write(line if line.endswith("\n") else line + "\n")
@@ -30,7 +31,7 @@ class Log:
         if self._terminal:
             width = os.get_terminal_size().columns - 1
             print("\r\033[K" + f"   {text}"[:width], end="", flush=True)
-        elif time.monotonic() - self._shown_at > SECONDS_BETWEEN_SIGNS_OF_LIFE:
+        elif self._is_shown and time.monotonic() - self._shown_at > SECONDS_BETWEEN_SIGNS_OF_LIFE:
             self._shown_at = time.monotonic()
             print(f"   {self._stage}: {text[:120]}", flush=True)
 
