@@ -113,7 +113,7 @@ void fields(auto& io, Of<TransactionStep> auto& step) {
 }
 
 void fields(auto& io, Of<LockedKey> auto& key) {
-  io.varint(key.fingerprint);
+  io.varint(key.fingerprint, key.expires_ms);
   io(key.is_copied, key.context, key.above);
   io.stream.shared(key.record);
 }

@@ -113,6 +113,13 @@ void Forwarder::stop_wait(uint64_t ticket, WaitStop stop, Now now) {
   }
 }
 
+bool Forwarder::has_displaced_waits() const {
+  return !displaced_.empty() || std::ranges::any_of(waits_, [this](const auto& wait) {
+    const ExecuteRequest& message = queues_.at(wait.second.first).at(wait.second.second).message;
+    return message.blocking.has_waited && message.grouping != core_.topology.log_groups().epoch;
+  });
+}
+
 /// Sends the request to the leader. To preserve order, it does nothing if the preceding request is
 /// still pending and has not been sent along the same route.
 void Forwarder::send(uint16_t group, Queue& queue, Request& request,
@@ -238,6 +245,7 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
     case Status::kParked:
       request.is_poll_unanswered = false;
       request.message.blocking.has_waited = true;
+      displaced_.erase(request.message.blocking.ticket);
       request.deadline_us = core_.peers.deadline_after(now.mono_us + parking_us(core_));
       if (request.message.blocking.stop == WaitStop::kNone) {
         request.poll_at_us =
@@ -314,7 +322,12 @@ void Forwarder::finish(uint16_t group, Stamp sequence, Result result, const Exec
   if (queue.empty()) {
     queues_.erase(found);
   }
-  if (result == Result::kRegrouped && ended.mapped().message.blocking.has_waited) {
+  const Blocking& blocking = ended.mapped().message.blocking;
+  if (!displaced_.empty()) {
+    displaced_.erase(blocking.ticket);
+  }
+  if (result == Result::kRegrouped && blocking.has_waited) {
+    displaced_[blocking.ticket] = now.mono_us + timing::kPeerTimeoutUs;
     // The client's next request knows whether it still waits, unlike a repetition of this one.
     ExecuteReply nothing;
     nothing.outcome = std::make_shared<const Outcome>();
@@ -397,6 +410,9 @@ void Forwarder::review(uint16_t group, Now now) {
 void Forwarder::tick(Now now) {
   // Many blocking requests are expensive to go through. A new leader causes a review at once.
   constexpr size_t kWaitsPerTickMax = 64;
+  std::erase_if(displaced_, [&](const auto& client) {
+    return now.mono_us >= client.second && !waits_.contains(client.first);
+  });
   if (waits_.size() > kWaitsPerTickMax && now.mono_us < review_at_us_) {
     for (const auto& [group, queue] : queues_) {
       static_cast<void>(locator_.route(group, now));

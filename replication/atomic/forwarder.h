@@ -74,6 +74,8 @@ class Forwarder {
   void set_site(uint16_t group, Stamp sequence, std::shared_ptr<const SiteView> view, Now now);
   /// Tells the leader to end the wait of a blocking request, if that is still pending.
   void stop_wait(uint64_t ticket, WaitStop stop, Now now);
+  /// Returns true while a blocked client has no place under the current groups.
+  bool has_displaced_waits() const;
   void on_reply(uint16_t group, const ExecuteReply& reply, Now now);
   bool is_pending(uint16_t group, const RequestId& id) const {
     return id.source == source_ && queues_.contains(group) &&
@@ -83,7 +85,7 @@ class Forwarder {
   /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.
   void review(uint16_t group, Now now);
   void tick(Now now);
-  bool needs_tick() const { return !queues_.empty(); }
+  bool needs_tick() const { return !queues_.empty() || !displaced_.empty(); }
 
  private:
   struct Request : Submission {
@@ -131,6 +133,10 @@ class Forwarder {
   std::map<uint16_t, Queue> queues_;
   /// The group and sequence number of each blocking request, indexed by ticket.
   std::unordered_map<uint64_t, std::pair<uint16_t, Stamp>> waits_;
+  /// The tickets of the blocked clients whose requests came back because the groups had changed,
+  /// and whose next request has no place yet. A client that has gone is awaited until the given
+  /// time.
+  std::unordered_map<uint64_t, uint64_t> displaced_;
   uint64_t review_at_us_ = 0;
 };
 

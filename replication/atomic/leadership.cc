@@ -172,7 +172,9 @@ void Leadership::receive_roll_call(NodeId from, uint16_t group, const ResendWait
   if (!message.is_reply) {
     locator_.learn(group, message.term, from, 0);
     blocking_forwarder_.review(group, now);
-    network_.send(from, group, ResendWaits{message.term, /*is_reply=*/true});
+    if (!blocking_forwarder_.has_displaced_waits()) {  // The leader asks again.
+      network_.send(from, group, ResendWaits{message.term, /*is_reply=*/true});
+    }
   } else if (Executor* executor = executor_of(group);
              executor != nullptr && find(group)->log().promise().term == message.term) {
     executor->roll_call().on_answer(from);

@@ -2,6 +2,14 @@
 
 namespace kindred::core {
 
+bool AckSet::add(const Ack& ack) {
+  if (contains(ack.node)) {
+    return false;
+  }
+  acks_.push_back(ack);
+  return true;
+}
+
 void AckSet::remove(NodeId node) {
   acks_.erase(std::remove_if(acks_.begin(), acks_.end(),
                              [node](const Ack& ack) { return ack.node == node; }),

@@ -31,13 +31,7 @@ struct Ack {
 class AckSet {
  public:
   /// Adds an acknowledgement. Returns false if the node has already sent one.
-  bool add(const Ack& ack) {
-    if (contains(ack.node)) {
-      return false;
-    }
-    acks_.push_back(ack);
-    return true;
-  }
+  bool add(const Ack& ack);
   void remove(NodeId node);
   bool contains(NodeId node) const {
     return std::ranges::any_of(all(), [node](const Ack& ack) { return ack.node == node; });

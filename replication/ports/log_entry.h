@@ -62,6 +62,9 @@ struct KeyEffect {
   /// If the key is paged, the number of versions and dots in `record`, and otherwise 0. Replicas
   /// decode a record with many in the background.
   uint64_t versions = 0;
+
+  /// Returns true for a key that a prepared transaction has locked without writing it.
+  bool is_lock() const { return highest.is_zero() && record.size() == 0; }
 };
 
 /// Whether the effects are sorted by key hash, with one effect for each key.
@@ -94,7 +97,8 @@ struct TransactionId {
 /// A participant's promise to apply these effects if the transaction commits.
 struct PrepareRecord {
   TransactionId transaction;
-  std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
+  /// One effect for each locked key, sorted by key hash. See KeyEffect::is_lock().
+  std::vector<KeyEffect> effects;
 };
 
 /// A coordinator's decision to commit a transaction. Coordinators do not log aborts.

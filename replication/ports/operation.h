@@ -162,6 +162,8 @@ inline constexpr OpFlags kWantUsage = 1U << 21;
 inline constexpr OpFlags kVersioned = 1U << 22;
 // Makes a write fill in Outcome::effects.
 inline constexpr OpFlags kWantEffects = 1U << 23;
+// Lets a read run behind the barrier of a flush or swap, where it finds the data from before that.
+inline constexpr OpFlags kBeforeFlush = 1U << 24;
 // Makes a read return what shows whether the key was written before a later read: the state's
 // context, and a ReapedHistory in Outcome::detail.
 inline constexpr OpFlags kWantHistory = 1U << 30;

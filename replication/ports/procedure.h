@@ -82,6 +82,8 @@ class Procedure {
   virtual ProcedurePosition position() const { return {}; }
   /// Whether the procedure sees expired keys and fields as live, and may store past expiry times.
   virtual bool ignores_expiry() const { return false; }
+  /// Returns false if the finished procedure has read data without locks, as KEYS does.
+  virtual bool is_isolated() const { return true; }
   /// Ends the procedure instead of resume(), because it would overtake an earlier command. It sets
   /// `outcome` so that the client's node sends it again. Only a procedure in a pipeline needs this.
   virtual void give_back(Outcome* /*outcome*/) {}

@@ -36,8 +36,8 @@ struct TransactionStep {
     kLock = 0,  // Lock `keys`.
     /// Execute the request's operation on a locked key that was not copied to the coordinator.
     kRun,
-    /// Log the writes in `effects` and those of earlier kRun messages without applying them. All
-    /// keys stay locked, even if there is nothing to log.
+    /// Log the writes in `effects` and those of earlier kRun messages without applying them, and
+    /// the locks of all other keys.
     kPrepare,
     /// Confirm that the locks were held throughout, so the reads are valid. Then discard any writes
     /// and unlock all keys.
@@ -80,6 +80,7 @@ struct LockedKey {
   /// A hash of the key's version for WATCH. It is set only if `is_copied` is false.
   uint64_t fingerprint = 0;
   CausalContext context = {};  // The key's context. It is set only if `is_copied` is false.
+  uint64_t expires_ms = 0;     // The same holds for this result of types::next_expiry_ms().
   /// When the coordinator writes to its copy, it must use this dot's actor (writer id) and a higher
   /// timestamp.
   Dot above = {};

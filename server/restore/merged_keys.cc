@@ -80,8 +80,8 @@ void append_effects(const std::map<PartitionIndex, std::vector<atomic::Replicate
         return home.decisions().contains(prepared.first);
       };
       if (std::ranges::any_of(partitions, has_decided)) {
-        const std::vector<KeyEffect>& committed = prepared.second.record->effects;
-        effects->insert(effects->end(), committed.begin(), committed.end());
+        std::ranges::remove_copy_if(prepared.second.record->effects, std::back_inserter(*effects),
+                                    &KeyEffect::is_lock);
       }
     }
   }

@@ -33,6 +33,7 @@
   X(remote_ack_counts, "a replica in another site counts towards a local write quorum")            \
   X(scan_ignores_keyspaces, "SCAN uses the default quorum and scope for all keyspaces")            \
   X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \
+  X(set_repeated_forever, "a SET is repeated above each concurrent one")                           \
   X(set_not_repeated, "an acknowledgement with a higher dot is ignored")                           \
   X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
   X(leaderless_incr, "INCR and APPEND run without a leader during a network partition")            \
@@ -265,7 +266,13 @@
   X(holder_not_wounded, "an older transaction waits for a younger one")                            \
   X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \
   X(reader_not_prepared, "a participant that only read is not asked to vote")                      \
-  X(reader_unlocks_early, "a participant that only read unlocks before the decision")              \
+  X(read_locks_not_logged, "a new leader unlocks the keys that a transaction has only read")       \
+  X(late_key_ignores_expiry, "a script sees a write from after the expiry of a live key")          \
+  X(inherited_entries_dropped, "a new leader drops entries that a slow replica must store")        \
+  X(retry_recorded_again, "a later entry stands for a retried write's own")                        \
+  X(reaped_key_logged, "a leader logs the empty state of a key that has been reaped")              \
+  X(displaced_client_ignored, "a roll call omits the clients whose keys have changed groups")      \
+  X(sources_clients_ignored, "a roll call omits the clients of the group's former logs")           \
   X(committed_pop_refused, "a committed pop gets NOQUORUM if it misses a large W")                 \
   X(retried_read_loses_time, "a retried read is judged by the client's clock")                     \
   X(logged_retry_unconfirmed, "a retry gets NOQUORUM although its entry is in the log")            \

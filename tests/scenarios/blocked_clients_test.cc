@@ -1,4 +1,5 @@
 // Clients that block until they can pop an element (docs/design/blocking.md).
+#include "replication/membership/changes/group_plan.h"
 #include "replication/types/items.h"
 #include "tests/scenarios/transaction_cluster.h"
 
@@ -285,6 +286,25 @@ TEST_F(BlockedClients, AreNotOvertakenAtANewLeaderOfAnotherGroup) {
   const ClientToken pushed = submit(5, push({"a"}, kRemote), /*connection=*/7);
   const ClientToken popped = submit(5, pop(kRemote), /*connection=*/7);
   await(pushed);
+  EXPECT_EQ(job_in(await(popped)), "nil");
+  EXPECT_EQ(job_of(client), "a");
+}
+
+TEST_F(BlockedClients, AreNotOvertakenWhenTheirKeysChangeGroups) {
+  Client client = block(4);
+  ++world_.cluster_config.epoch;
+  world_.cluster_config.log_groups.per_replica_set = 1;
+  membership::split_groups(&world_.cluster_config);
+  membership::merge_groups(&world_.cluster_config);
+  for (NodeId node = 1; node <= kNodes; ++node) {
+    world_.install_config(world_.peer(node));
+  }
+  const ClientToken pushed = submit(1, push({"a"}), /*connection=*/7);
+  const ClientToken popped = submit(1, pop(), /*connection=*/7);
+  EXPECT_EQ(job_in(await(client.token)), "nil") << "the client must send its request again";
+  pass_ms(50);
+  client.token = submit(client.node, client.request);
+  EXPECT_EQ(await(pushed).integer, 1);
   EXPECT_EQ(job_in(await(popped)), "nil");
   EXPECT_EQ(job_of(client), "a");
 }

@@ -110,6 +110,22 @@ TEST_F(FlushScenario, ALeaderThatMissedTheFlushCommitsNothingOnTheOldData) {
   EXPECT_EQ(read(3), "1");
 }
 
+TEST_F(FlushScenario, ALeaderThatMissedTheFlushAndCrashedLeavesNoEntry) {
+  run(1, set("41"));
+  pass_ms(1000);
+  membership::ClusterConfig known = world_.cluster_config;
+  lose_first_node();
+  flush();
+  world_.now.cluster_ms += 10;
+  submit(1, increment());
+  pass_ms(10);
+  std::swap(world_.cluster_config, known);
+  world_.restart(1);
+  std::swap(world_.cluster_config, known);
+  return_first_node();
+  EXPECT_EQ(run(1, increment()).integer, 1);
+}
+
 TEST_F(FlushScenario, AFollowerReportsTheTimestampsOfPreparedTransactions) {
   submit(1, increment_all());
   run_until_prepared();

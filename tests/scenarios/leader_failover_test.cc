@@ -385,10 +385,24 @@ TEST_F(Failover, PromiseSurvivesARestart) {
   world_.restart(3);
   heal();
   isolate(2);
-  const ClientToken token = submit(1, increment());
-  hop();
-  hop();
-  EXPECT_FALSE(is_answered(token)) << "node 3 accepted an entry of the old term";
+  const uint64_t elections = total(&core::ShardMetrics::leader_elections);
+  run(1, increment());
+  EXPECT_GT(total(&core::ShardMetrics::leader_elections), elections)
+      << "node 3 accepted an entry of the old term";
+}
+
+TEST_F(Failover, AWriteToAllReplicasOutlastsASlowFollower) {
+  world_.peer(3).stalls_log = true;
+  Operation write = increment();
+  write.quorum.w = 3;
+  const ClientToken token = submit(4, write);
+  pass_ms(10);
+  advance_epoch();
+  pass_ms(50);
+  world_.peer(3).stalls_log = false;
+  world_.peer(3).finish_log_writes();
+  EXPECT_EQ(await(token).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(3), "1");
 }
 
 TEST_F(Failover, RestartedLeaderStartsANewTerm) {

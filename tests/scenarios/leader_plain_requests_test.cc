@@ -194,6 +194,7 @@ TEST_F(PlainRequests, SetDuringASuspendedProcedureTakesEffectAfterIt) {
 }
 
 TEST_F(PlainRequests, KeyThatWasSeenExpiredIsNotRevived) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});  // The expiry of other keys is logged.
   Operation write = set("v");
   write.expire_at_ms = world_.now.cluster_ms + 100;
   run(1, write);
@@ -269,6 +270,30 @@ TEST_F(PlainRequests, SetIsNotHiddenByAnEntryThatACandidateAdoptsLater) {
     pass_ms(10);
   }
   expect_serial_with_set(token);
+}
+
+TEST_F(PlainRequests, SloppySetReplacesAnUnappliedEntryOfAFastClock) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  world_.now.cluster_ms += 20'000;
+  lose_leader_after_increment();
+  world_.now.cluster_ms -= 20'000;
+  run(2, set("later"));
+  heal();
+  pass_ms(1000);
+  EXPECT_EQ(read(3), "later");
+}
+
+TEST_F(PlainRequests, SloppySetIsRepeatedOnlyOnceAlthoughOthersKeepOvertakingIt) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  const ClientToken token = submit(2, set("first"));
+  for (int hops = 0; hops < 4; ++hops) {
+    ++world_.now.cluster_ms;
+    submit(1, set("other"));
+    submit(3, set("other"));
+    hop();
+  }
+  EXPECT_TRUE(is_answered(token));
+  EXPECT_EQ(shard(2).metrics().restamped_writes, 1U);
 }
 
 TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
@@ -350,6 +375,7 @@ TEST_F(PlainRequests, VersionedReadWaitsForThePutBeforeIt) {
 }
 
 TEST_F(PlainRequests, ReadThatAwaitsItsTurnSeesARenewedTtl) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});  // Other expired keys are read at the leader.
   Operation expiring = set("v", kOther);
   expiring.expire_at_ms = world_.now.cluster_ms + 40;
   run(1, expiring);

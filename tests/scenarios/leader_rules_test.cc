@@ -32,7 +32,9 @@ TEST_F(LeaderRules, RetryDoesNotCountAReplicaThatSkippedTheEntry) {
   const ClientToken command = submit(4, increment());
   pass_ms(20);
   advance_epoch();
-  pass_ms(300);
+  pass_ms(20);
+  submit(4, increment(kOther));  // Its entry stays in the log, and must not stand for the first.
+  pass_ms(600);                  // The new leader drops the entry that it has inherited.
   world_.drops = nullptr;
   EXPECT_EQ(await(command).code, OutcomeCode::kNoQuorumWrite);
 }

@@ -24,6 +24,7 @@ class PipelinedCluster {
     bool nodes_hang = false;    // Nodes freeze long enough to be bypassed.
     bool frames_split = false;  // Messages that were sent together may arrive separately.
     bool disk_fills = false;    // One node stores only deletions at times, and loads are slow.
+    bool is_sloppy = false;     // SETs are quorum writes, and requests may bypass the leader.
   };
 
   PipelinedCluster(uint64_t seed, FaultOptions harm) : world_(seed, kNodes, 3), harm_(harm) {
@@ -32,6 +33,11 @@ class PipelinedCluster {
     };
     world_.pending_loads_of_100 = harm.disk_fills ? 30 : 0;
     filling_ = seed % kNodes + 1;
+    for (NodeId node = 1; harm.is_sloppy && node <= kNodes; ++node) {
+      core::ShardConfig config;
+      config.quorum.sloppy = SloppyQuorum::kYes;
+      world_.peer(node).configure(config);
+    }
     for (uint64_t number = 0; number < 2 * kNodes; ++number) {
       clients_.push_back({number % kNodes + 1, /*counts=*/number < kNodes, world_.key(number), {}});
     }
@@ -184,9 +190,9 @@ class PipelinedCluster {
 };
 
 /// Runs all seeds and returns the number of failed requests.
-uint64_t run_pipelines(PipelinedCluster::FaultOptions harm) {
+uint64_t run_pipelines(PipelinedCluster::FaultOptions harm, uint64_t seeds = 60) {
   uint64_t errors = 0;
-  for (uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
+  for (uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     PipelinedCluster cluster(seed, harm);
     cluster.run();
@@ -209,6 +215,10 @@ TEST(Pipelines, KeepTheirOrderWhileNodesHang) {
 
 TEST(Pipelines, KeepTheirOrderWhenFramesAreSplit) {
   run_pipelines({.frames_split = true});
+}
+
+TEST(Pipelines, OfQuorumWritesKeepTheirOrder) {
+  run_pipelines({.nodes_hang = true, .frames_split = true, .is_sloppy = true}, 20);
 }
 
 }  // namespace

@@ -126,6 +126,36 @@ TEST_F(TransactionLocks, ReadKeysStayLockedUntilTheDecisionIsCommitted) {
   expect_idle_after_healing();
 }
 
+TEST_F(TransactionLocks, ReadKeysStayLockedAtTheirNextLeader) {
+  world_.drops = [](NodeId from, NodeId, const Message& sent) {
+    return from == 1 && carries_entries(sent);
+  };
+  const ClientToken transaction = submit(1, procedure({increment(), get(kRemote)}));
+  pass_ms(20);
+  EXPECT_EQ(read(5, kRemote), "nil") << "a plain read does not wait for such a key";
+  take_down(4);
+  const ClientToken writer = submit(5, set("later", kRemote));
+  pass_ms(150);
+  EXPECT_FALSE(is_answered(writer));
+  heal();
+  EXPECT_EQ(shown(await(transaction).state), "nil");
+  EXPECT_EQ(await(writer).code, OutcomeCode::kOk);
+  expect_idle_after_healing();
+}
+
+TEST_F(TransactionLocks, AKeyThatIsLockedLateExpiresTogetherWithTheOthers) {
+  for (const auto& [late, early] : {std::pair{kOther, size_t{0}}, {kRemote, 0}, {0, kRemote}}) {
+    set_with_ttl(late, 200);
+    set_with_ttl(early, 200);
+    const ClientToken script = submit_suspended({get(early), get(late), get(early)});
+    pass_ms(400);
+    EXPECT_EQ(read(3, late), "nil");
+    resume_procedure();
+    EXPECT_EQ(value_bytes(await(script).state), 0U);
+  }
+  EXPECT_EQ(total(&core::ShardMetrics::transaction_restarts), 3U);
+}
+
 TEST_F(TransactionLocks, WaitingTransactionsCheckATtlAgainstTheirStart) {
   set_with_ttl(kRemote, 200);
   const ClientToken holder = submit_suspended({increment(kRemote)});

@@ -164,6 +164,14 @@ DecisionRecord RemoteKeys::take_decision() {
   return decision;
 }
 
+uint64_t RemoteKeys::next_expiry_ms() const {
+  uint64_t next_ms = UINT64_MAX;
+  for (const auto& [name, key] : keys_) {
+    next_ms = key.is_used && !key.is_copied ? std::min(next_ms, key.expires_ms) : next_ms;
+  }
+  return next_ms;
+}
+
 void RemoteKeys::add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const {
   for (const KeyHolder& name : names_) {
     if (const Key& key = keys_.at(name.ref().key); key.is_used && !key.is_copied) {
@@ -258,6 +266,8 @@ bool RemoteKeys::take_locks(Participant& participant, const StepReply& reply) {
     key.is_copied = reply.keys[i].is_copied;
     key.fingerprint = reply.keys[i].fingerprint;
     key.context = reply.keys[i].context;
+    key.expires_ms = reply.keys[i].expires_ms;
+    staged_.note_locked(key.context.highest_stamp());
     if (key.is_copied && !staged_.adopt(name, reply.keys[i])) {
       return false;
     }

@@ -42,6 +42,7 @@ class RemoteKeys {
   /// Returns true if some participating group does not have a majority of its replicas up.
   bool lacks_majority() const;
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
+  const std::deque<KeyHolder>& names() const { return names_; }
 
   /// Returns whether the key is locked. If not, the next send_locks() asks for it.
   bool open(const KeyRef& key);
@@ -67,7 +68,8 @@ class RemoteKeys {
   DecisionRecord take_decision();
   /// Returns the groups whose keys the transaction has read but not written. Call prepare() first.
   const std::vector<uint16_t>& readers() const { return readers_; }
-  /// Like StagedTransaction::seen_versions(), for the keys that were not copied.
+  /// These are like StagedTransaction's methods, for the keys that were not copied.
+  uint64_t next_expiry_ms() const;
   void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;
 
  private:
@@ -88,6 +90,7 @@ class RemoteKeys {
     /// For a key that was not copied, its context when it was locked, and the last write since.
     CausalContext context = {};
     Dot written = {};
+    uint64_t expires_ms = 0;
   };
 
   void send(uint16_t group, TransactionStep step, const Operation* operation = nullptr);

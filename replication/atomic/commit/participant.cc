@@ -137,13 +137,6 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
     phase_ = Phase::kEnded;
     return StepResult::confirmed(StepReply::Status::kOk);
   }
-  if (kind == Kind::kPrepare && request.step->effects.empty() &&
-      staged_->changes(/*of_copies=*/false).empty()) {
-    // There is nothing to log, but the keys stay locked until the decision. A client could
-    // otherwise change one, and then read another key without this transaction's write.
-    staged_->commit_reads();
-    return StepResult::confirmed(StepReply::Status::kOk);
-  }
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
 }
 
@@ -227,6 +220,7 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
   for (const KeyEffect& effect : record_.effects) {
     term_.core.clock.observe(now.cluster_ms, effect.highest.stamp);
   }
+  add_read_locks();
   staged_->commit_reads();
   staged_.reset();
   phase_ = Phase::kPrepared;
@@ -253,7 +247,19 @@ bool Participant::may_prepare() const {
   });
 }
 
-/// Locks the written keys, and makes plain reads wait for them.
+/// A key that was only read stays locked until the decision, even if this leader fails. A client
+/// could otherwise change it, and then read another key without this transaction's write.
+void Participant::add_read_locks() {
+  std::vector<KeyEffect> locks;
+  for (const KeyRef& key : staged_->locked_keys()) {
+    if (find_effect(record_.effects, key) == nullptr) {
+      locks.emplace_back().key.assign(key);
+    }
+  }
+  merge_effects(std::move(locks), &record_.effects);
+}
+
+/// Locks the keys of the prepare record, and makes plain reads wait for the written ones.
 void Participant::hold_prepared_keys() {
   for (const KeyEffect& effect : record_.effects) {
     WorkingKey& key = term_.working_set.get(term_.core.topology.with_partition(effect.key.ref()));
@@ -264,8 +270,10 @@ void Participant::hold_prepared_keys() {
     }
     const bool is_locked = locks_.acquire(key.lock);
     KINDRED_ASSERT(is_locked, "A prepared transaction never waits for a lock.");
-    key.prepared = effect.highest;
-    prepared_keys_.push_back(&key);
+    if (!effect.is_lock()) {
+      key.prepared = effect.highest;
+      prepared_keys_.push_back(&key);
+    }
   }
 }
 
@@ -281,7 +289,7 @@ void Participant::log_record() {
 void Participant::resolve(bool commits) {
   if (phase_ == Phase::kActive) {
     // Nothing was prepared here, so just release the locks. Even if the transaction committed, it
-    // did not write this group's keys.
+    // did not use this group's keys.
     phase_ = Phase::kEnded;
   }
   if (phase_ != Phase::kPrepared) {
@@ -294,8 +302,9 @@ void Participant::resolve(bool commits) {
   OpenBatch& batch = term_.batch;
   batch.resolved.push_back(record_.transaction);
   set_error_for_waiters(OutcomeCode::kOk);
-  phase_ = commits ? Phase::kCommitting : Phase::kEnded;
-  if (commits) {
+  std::erase_if(record_.effects, std::mem_fn(&KeyEffect::is_lock));
+  phase_ = commits && !record_.effects.empty() ? Phase::kCommitting : Phase::kEnded;
+  if (phase_ == Phase::kCommitting) {
     batch.bytes += effect_bytes(record_.effects);
     batch.must_sync = batch.must_sync || must_sync_;
     std::ranges::move(std::exchange(record_.effects, {}), std::back_inserter(batch.committed));

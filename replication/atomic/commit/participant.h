@@ -57,6 +57,7 @@ class Participant {
   bool may_prepare() const;
   void keep_place(const TransactionStep& step, Now now);
   StepResult refuse(Outcome error = {});
+  void add_read_locks();
   void hold_prepared_keys();
   void log_record();
   void resolve(bool commits);

@@ -72,10 +72,25 @@ bool StagedTransaction::open(const KeyRef& key) {
     return false;
   }
   shared.is_open = true;
+  note_locked(shared.current.head().highest_stamp());
   const KeyRef name = shared.name.ref();
   keys_.emplace(name.key, OpenKey{name, &shared, shared.current, shared.current,
                                   Dot{0, term_.working_set.actor(name)}});
   return true;
+}
+
+void StagedTransaction::note_locked(Stamp last_write) {
+  if (time_.now_ms > kBeforeAnyExpiryMs && stamp_unix_ms(last_write) > time_.now_ms) {
+    later_write_ms_ = std::max(later_write_ms_, stamp_unix_ms(last_write));
+  }
+}
+
+uint64_t StagedTransaction::next_expiry_ms() const {
+  uint64_t next_ms = UINT64_MAX;
+  for (const auto& [name, key] : keys_) {
+    next_ms = key.is_used ? std::min(next_ms, types::next_expiry_ms(key.base)) : next_ms;
+  }
+  return next_ms;
 }
 
 LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
@@ -89,6 +104,7 @@ LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
   if (!locked.is_copied) {
     locked.context = key.own.head().context;
     locked.fingerprint = key.own.fingerprint(now_.cluster_ms);
+    locked.expires_ms = types::next_expiry_ms(key.own);
   } else if (!key.own.head().never_written()) {
     locked.record = term_.core.store.encode_owned(key.name, key.own.head());
     *budget -= std::min(*budget, locked.record.size());
@@ -101,6 +117,7 @@ bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy) {
   if (!term_.core.ports.decode(name, copy.record.bytes(), &state)) {
     return false;
   }
+  note_locked(state.highest_stamp());
   const types::StagedKey staged(std::move(state));
   keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, copy.above});
   return true;
@@ -254,6 +271,16 @@ std::vector<KeyVersion> StagedTransaction::seen_versions(bool with_writes) const
     }
   }
   return versions;
+}
+
+std::vector<KeyRef> StagedTransaction::locked_keys() const {
+  std::vector<KeyRef> locked;
+  for (const auto& [name, key] : keys_) {
+    if (key.shared != nullptr) {
+      locked.push_back(key.name);
+    }
+  }
+  return locked;
 }
 
 std::vector<KeyRef> StagedTransaction::used_keys() const {

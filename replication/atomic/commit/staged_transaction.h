@@ -35,6 +35,13 @@ class StagedTransaction {
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 
+  /// Records the last write of a key that has just been locked, here or in another group.
+  void note_locked(Stamp last_write);
+  /// Returns the time of the latest such write since set_time(), or 0 if there was none.
+  uint64_t later_write_ms() const { return later_write_ms_; }
+  /// Returns the earliest expiry time among the keys that were used, before their writes.
+  uint64_t next_expiry_ms() const;
+
   /// Makes the keys that are opened from now on include the local writes that `request` must see.
   void set_site(const ExecuteRequest& request) { site_writes_ = term_.site_writes_for(request); }
 
@@ -65,7 +72,9 @@ class StagedTransaction {
   /// Returns the writes to this group's keys if they must be logged as a LargeWrite, and otherwise
   /// nothing.
   std::vector<LargeWrite::Change> large_changes() const;
-  /// Returns the keys of this group that the transaction has used.
+  /// Returns the keys that the transaction has locked in this group.
+  std::vector<KeyRef> locked_keys() const;
+  /// Returns those of them that it has used.
   std::vector<KeyRef> used_keys() const;
   /// Reserves the keys of this group that the transaction has written for their blocked clients.
   void reserve_written();
@@ -101,6 +110,7 @@ class StagedTransaction {
   LockOwner& locks_;
   std::unique_ptr<SiteWrites> site_writes_;
   types::MutationTime time_{0};
+  uint64_t later_write_ms_ = 0;
   uint64_t waits_until_us_ = 0;
   Now now_;
   /// The locked and loaded keys, indexed by name. The views point to the same bytes as

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
 #include "replication/ports/pipeline_status.h"
 #include "replication/types/hash/hash.h"
@@ -31,6 +32,10 @@ bool stops_successor(const Outcome& outcome) {
 bool may_be_oversized(const Operation& operation) {
   return operation.value.size() >= kLargeValueBytes ||
          operation.modification != Modification::kCommand;
+}
+
+bool is_read_before_flush(const Operation& operation) {
+  return operation.kind == OpKind::kRead && operation.has_flag(op_flag::kBeforeFlush);
 }
 
 /// A migration drains the requests of clients, but the writes of maintenance can arrive later.
@@ -333,7 +338,8 @@ bool Executor::try_execute(Request& request, Now now) {
       return complete(request, Outcome{});
     }
   }
-  if (!term_.log.are_sources_released() || term_.core.topology.cluster().barrier != 0) {
+  if (!term_.log.are_sources_released() ||
+      (term_.core.topology.cluster().barrier != 0 && !is_read_before_flush(operation))) {
     // A source may be waiting for a transaction in doubt, and a barrier's owner may have failed.
     // Refuse the request before it times out, so that its client knows that nothing was applied.
     return request.is_new &&
@@ -428,8 +434,10 @@ bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
 /// that. The holder of the key's lock goes first, because it may extend the TTL.
 bool Executor::awaits_expiry(Request& request, WorkingKey& key, Now now) {
   const Operation& operation = request.operation();
-  // A SET does not look at the key, and maintenance must find the key as it expects it.
-  if (operation.kind == OpKind::kSet || operation.modification == Modification::kEvict ||
+  // A SET does not look at the key, maintenance must find the key as it expects it, and nothing may
+  // be written behind a barrier.
+  if (operation.kind == OpKind::kSet || is_read_before_flush(operation) ||
+      operation.modification == Modification::kEvict ||
       operation.modification == Modification::kRemoveExpiredFields) {
     return false;
   }
@@ -912,6 +920,12 @@ Executor::Batch Executor::seal(Now now) {
     entry.must_sync = entry.must_sync || request.message.synced > 0;
     if (request.message.step != nullptr) {
       // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
+      continue;
+    }
+    if (const uint8_t needed = std::max(request.message.replicas, request.message.synced);
+        needed != 0 && needed > majority_size(term_.core, term_.group()) &&
+        term_.log.history().find(id) != nullptr) {
+      // For such a quorum, a reply in the log must show which entry holds the request's writes.
       continue;
     }
     entry.replies.push_back(

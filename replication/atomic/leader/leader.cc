@@ -49,7 +49,8 @@ Leader::Leader(LogContext& context, GroupLog& log, Now now)
       partitions_(context.core.topology.partitions_of(log.group()).size()),
       flush_stamp_(context.core.topology.cluster().flush_stamp),
       is_source_(context.core.topology.log_groups().is_source(log.group())),
-      progress_us_(now.mono_us) {
+      progress_us_(now.mono_us),
+      elected_us_(now.mono_us) {
   KINDRED_ASSERT(log.promise().leader == context.core.self && log.is_promise_durable(),
                  "A leader has durably stored its vote for itself.");
   skippable_ = log.entries().base().horizon;
@@ -141,7 +142,7 @@ void Leader::run(Now now) {
   advance_window(now);
   direct_writes_.take_reports();
   log_.apply(now);
-  truncate();
+  truncate(now);
   release_departed(now);
   if (executor_ && is_established() && can_continue(now)) {
     executor_->fragments().set_has_room(!is_log_full(/*counts_fragments=*/true));
@@ -246,7 +247,15 @@ LogIndex Leader::relog_limit() const {
   return std::max(followers_.term_start(), settled_ - std::min(settled_, retained));
 }
 
-void Leader::truncate() {
+/// Returns true while the requests in the entries of earlier terms may be retried. A W above the
+/// majority cannot be confirmed without those entries.
+bool Leader::keeps_inherited_entries(Now now) const {
+  return now.mono_us < elected_us_ + context_.request_timeout_us() / 2 && !is_source_ &&
+         log_.entries().base().position.index + 1 < followers_.term_start() &&
+         log_.entries().bytes() < kTailBytesMax;
+}
+
+void Leader::truncate(Now now) {
   const LogIndex applied = std::min(log_.durably_applied(), log_.entries().committed().index);
   while (settled_ < applied && followers_.is_durably_applied(settled_ + 1)) {
     ++settled_;
@@ -254,7 +263,7 @@ void Leader::truncate() {
   KINDRED_ASSERT(log_.entries().base().position.index <= settled_ &&
                      settled_ <= log_.entries().committed().index,
                  "A leader drops only entries that a majority has applied, which are committed.");
-  if (settled_ == log_.entries().base().position.index) {
+  if (settled_ == log_.entries().base().position.index || keeps_inherited_entries(now)) {
     return;
   }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
@@ -371,10 +380,11 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   }
   const ExecuteRequest& request = executor_->request(id);
   const core::ShardCore& core = context_.core;
+  const uint8_t needed = std::max(request.replicas, request.synced);
   const bool must_fail =
-      request.replicas != 0 &&
-      (exceeds_replicas(request, core.topology.replica_count_of(log_.group())) ||
-       (request.replicas > majority_size(core, log_.group()) && may_lack_replicas(request)));
+      (request.replicas != 0 &&
+       exceeds_replicas(request, core.topology.replica_count_of(log_.group()))) ||
+      (needed > majority_size(core, log_.group()) && may_lack_replicas(request));
   if (!must_fail &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
       (request.synced == 0 ||
@@ -392,7 +402,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     return true;
   }
   Outcome error = failure(OutcomeCode::kNoQuorumWrite);
-  error.needed = std::max(request.replicas, request.synced);
+  error.needed = needed;
   error.seen = static_cast<uint8_t>(
       std::min<size_t>(followers_.count_stored(batch.index), error.needed - 1U));
   executor_->answer(id, std::move(error));

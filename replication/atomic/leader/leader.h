@@ -56,7 +56,8 @@ class Leader {
 
   void start_executor();
   void commit(Now now);
-  void truncate();
+  bool keeps_inherited_entries(Now now) const;
+  void truncate(Now now);
   void release_departed(Now now);
   LogIndex first_needed_record() const;
   LogIndex relog_limit() const;
@@ -101,6 +102,7 @@ class Leader {
   /// The monotonic time at which the wait for the oldest batch in flight began, or a large
   /// entry's transfer last made progress.
   uint64_t progress_us_;
+  const uint64_t elected_us_;
   NodeId successor_ = 0;          // The follower that is about to be asked to take over, or 0.
   uint64_t paused_until_us_ = 0;  // During a handover, no batch is closed before this time.
   uint32_t postponements_ = 0;    // The handovers postponed since the leader last had no requests.

@@ -17,11 +17,12 @@ constexpr uint32_t kLostAttemptsMin = 3;
 
 ProcedureAttempt::ProcedureAttempt(TermState& term, ExecuteRequest& request,
                                    std::unique_ptr<Procedure> procedure, const LockAge& age,
-                                   bool was_wounded)
+                                   bool was_wounded, std::span<const KeyHolder> known_keys)
     : term_(term),
       request_(request),
       age_(age),
       was_wounded_(was_wounded),
+      known_keys_(known_keys),
       locks_(term.context, term.group(), age),
       staged_(term, locks_),
       procedure_(std::move(procedure)) {
@@ -34,6 +35,17 @@ std::vector<KeyVersion> ProcedureAttempt::seen_versions() const {
     remote_->add_seen_versions(commits_, &versions);
   }
   return versions;
+}
+
+std::vector<KeyHolder> ProcedureAttempt::locked_keys() const {
+  std::vector<KeyHolder> keys;
+  for (const KeyRef& key : staged_.locked_keys()) {
+    keys.emplace_back(key);
+  }
+  if (remote_ != nullptr) {
+    keys.append_range(remote_->names());
+  }
+  return keys;
 }
 
 bool ProcedureAttempt::open(const KeyRef& key) {
@@ -147,6 +159,9 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
       for (const KeyRef& key : procedure_->declared_keys()) {
         open(key);
       }
+      for (const KeyHolder& key : known_keys_) {
+        open(key.ref());
+      }
       phase_ = Phase::kLocking;
       return std::nullopt;
     case Phase::kLocking:
@@ -155,7 +170,7 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
       phase_ = Phase::kRunning;
       [[fallthrough]];
     case Phase::kRunning:
-      return resume();
+      return resume(now);
     case Phase::kEncoding:
       return send_prepares();
     case Phase::kPreparing:
@@ -168,7 +183,16 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
   return decide(decisions);
 }
 
-std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
+/// A key that is locked while the procedure runs may have changed, or expired for other commands,
+/// since the procedure's time. Returns true if another of its keys had expired by that change.
+bool ProcedureAttempt::is_outdated(Now now) const {
+  const uint64_t changed_ms = std::min(staged_.later_write_ms(), now.cluster_ms);
+  return changed_ms != 0 && procedure_->is_isolated() &&
+         (staged_.next_expiry_ms() <= changed_ms ||
+          (remote_ != nullptr && remote_->next_expiry_ms() <= changed_ms));
+}
+
+std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume(Now now) {
   // Read the counter first, so that a wake-up requested during resume() is not missed.
   const uint64_t wakes = term_.procedure_wakes;
   const Procedure::Status status =
@@ -193,6 +217,11 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
       break;
   }
   commits_ = status == Procedure::Status::kCommit;
+  if (commits_ && is_outdated(now)) {
+    commits_ = false;
+    outcome_ = failure(OutcomeCode::kLocksLost);
+    return Progress::kOutdated;
+  }
   written_bytes_ = commits_ ? staged_.written_bytes() : 0;
   if (const OutcomeCode error = term_.working_set.size_error(written_bytes_);
       error != OutcomeCode::kOk) {
@@ -285,14 +314,14 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
     start_ = {term_.core.topology.cluster().epoch, now.mono_us};
     const Operation& operation = request_.operation->operation;
     attempt_.emplace(term_, request_, term_.core.ports.make_procedure(operation), age_,
-                     was_wounded_);
+                     was_wounded_, known_keys_);
   }
   const Progress progress = attempt_->advance(decisions, now);
   if (progress == Progress::kWaiting) {
     return std::nullopt;
   }
-  if (progress == Progress::kEnded ||
-      (progress == Progress::kFailed && gives_up(attempt_->outcome().code, now))) {
+  const bool has_failed = progress == Progress::kFailed || progress == Progress::kOutdated;
+  if (progress == Progress::kEnded || (has_failed && gives_up(attempt_->outcome().code, now))) {
     if (attempt_->outcome().code == OutcomeCode::kNoReplicas) {
       // Nothing was written. Waiting for the write quorum would turn that certainty into NOQUORUM.
       request_.replicas = request_.synced = 0;
@@ -306,10 +335,13 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
       return failure(OutcomeCode::kInterrupted);
     }
   }
+  if (progress == Progress::kOutdated) {
+    known_keys_ = attempt_->locked_keys();
+  }
   attempt_.reset();
   ++term_.core.metrics.transaction_restarts;
-  if (progress == Progress::kWounded) {
-    was_wounded_ = true;
+  if (progress == Progress::kWounded || progress == Progress::kOutdated) {
+    was_wounded_ |= progress == Progress::kWounded;
     term_.wake();
   } else {
     restart_at_us_ = now.mono_us + kRestartBackoffUs * (failures_ + 1);

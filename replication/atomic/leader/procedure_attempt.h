@@ -25,12 +25,15 @@ class ProcedureAttempt final : private ProcedureKeys {
     kWounded,  // The attempt must yield its locks to an older transaction, and restart immediately.
     kRetry,    // The attempt should be repeated after a short delay.
     kFailed,   // outcome() holds an error, but a later attempt may succeed.
+    /// Like kFailed, but the next attempt should start at once, and lock locked_keys() first.
+    kOutdated,
   };
 
   /// `request` must outlive this object. Its write quorum is raised if the procedure writes a key
-  /// whose keyspace has a higher W.
+  /// whose keyspace has a higher W. `known_keys` are locked together with the declared ones.
   ProcedureAttempt(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
-                   const LockAge& age, bool was_wounded);
+                   const LockAge& age, bool was_wounded,
+                   std::span<const KeyHolder> known_keys = {});
 
   /// Runs the attempt until it finishes or has to wait. Call it again only if it returned kWaiting.
   [[nodiscard]] Progress advance(Decisions& decisions, Now now);
@@ -40,6 +43,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   /// Returns the writes that the finished attempt has read or committed.
   std::vector<KeyVersion> seen_versions() const;
   std::vector<KeyRef> used_keys() const { return staged_.used_keys(); }
+  std::vector<KeyHolder> locked_keys() const;
   LockOwner& locks() { return locks_; }
   /// Returns the keys that the procedure uses in other groups, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }
@@ -64,8 +68,9 @@ class ProcedureAttempt final : private ProcedureKeys {
   // These return nullopt if advance() should continue, and otherwise the result for it to return.
   std::optional<Progress> await_keys(Now now);
   std::optional<Progress> step(Decisions& decisions, Now now);
-  std::optional<Progress> resume();
+  std::optional<Progress> resume(Now now);
   std::optional<Progress> send_prepares();
+  bool is_outdated(Now now) const;
   Progress give_back();
   void raise_write_quorum(const KeyRef& key);
   Progress decide(Decisions& decisions);
@@ -74,6 +79,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   ExecuteRequest& request_;
   const LockAge age_;
   const bool was_wounded_;
+  const std::span<const KeyHolder> known_keys_;
   LockOwner locks_;
   StagedTransaction staged_;
   std::unique_ptr<RemoteKeys> remote_;
@@ -121,6 +127,7 @@ class ProcedureRun {
   ExecuteRequest& request_;
   LockAge age_;
   AttemptStart start_;
+  std::vector<KeyHolder> known_keys_;
   std::optional<ProcedureAttempt> attempt_;
   uint64_t restart_at_us_ = 0;
   uint64_t first_failure_us_ = 0;

@@ -22,6 +22,22 @@ bool add_peer(std::vector<Peer>& peers, Peer peer) {
 
 }  // namespace
 
+RollCall::RollCall(LogContext& context, GroupLog& log) : context_(context), log_(log) {
+  // The clients of partitions that have joined this group are known to their former logs.
+  for (const uint16_t source : log.config().sources) {
+    if (const GroupLog* former = context.find_log(source); former != nullptr) {
+      for (const NodeId node : former->waiting_peers().nodes) {
+        add_peer(log.waiting_peers().nodes, node);
+      }
+      for (const uint16_t home : former->waiting_peers().homes) {
+        add_peer(log.waiting_peers().homes, home);
+      }
+    }
+  }
+  absent_ = log.waiting_peers();
+  is_open_ = !absent_.empty();
+}
+
 uint64_t RollCall::patience_us(const core::ShardCore& core) {
   return core.topology.request_timeout_us() / 2;
 }

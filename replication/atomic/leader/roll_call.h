@@ -12,8 +12,7 @@ namespace kindred::atomic {
 /// those peers to restore the clients' places, and holds commands back until they have.
 class RollCall {
  public:
-  RollCall(LogContext& context, GroupLog& log)
-      : context_(context), log_(log), absent_(log.waiting_peers()), is_open_(!absent_.empty()) {}
+  RollCall(LogContext& context, GroupLog& log);
 
   /// Returns how long a roll call may delay commands.
   static uint64_t patience_us(const core::ShardCore& core);
@@ -39,7 +38,7 @@ class RollCall {
   GroupLog& log_;
   WaitingPeers absent_;   // The peers of the previous term that have not answered.
   WaitingPeers present_;  // The peers of this term.
-  bool is_open_;
+  bool is_open_ = false;
   bool has_news_ = false;
   uint64_t ends_us_ = 0;
   uint64_t ask_at_us_ = 0;

@@ -145,6 +145,10 @@ bool WorkingSet::has_unapplied_effects(const WorkingKey& key) const {
   return key.is_in_batch || (key.logged_in != 0 && !log_.is_applied(key.logged_in));
 }
 
+ActorId WorkingSet::actor(const KeyRef& key) const {
+  return log_actor_of(context_.core.replicas.at(key.partition).actor);
+}
+
 WorkingKey& WorkingSet::get(const KeyRef& name) {
   WorkingKey* key = find_mutable(name);
   if (key == nullptr) {
@@ -415,6 +419,7 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) {
                                       : types::StagedKey(std::move(held.state));
   key.phase = WorkingKey::Phase::kReady;
   const State& head = key.current.head();
+  key.is_unsure &= !head.never_written();  // The tombstone that it stood for has been reaped.
   if (has_local_quorums(context_.core.topology, key.name.ref())) {
     if (!std::exchange(key.was_loaded, true) || has_changed) {
       note_local_writes(key, head.context);

@@ -152,9 +152,7 @@ class WorkingSet {
   ~WorkingSet();
 
   /// Returns the writer id for a key of this group.
-  ActorId actor(const KeyRef& key) const {
-    return log_actor_of(context_.core.replicas.at(key.partition).actor);
-  }
+  ActorId actor(const KeyRef& key) const;
   ReadDurability& read_durability() { return read_durability_; }
   /// Returns the cache entry for the key, creating it if necessary. The reference is valid until
   /// the next tick(), or for as long as the key is locked.

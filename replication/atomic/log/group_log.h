@@ -39,6 +39,7 @@ class GroupLog {
   Stamp replies_lost_through() const { return replies_lost_through_; }
   void lose_replies_through(Stamp sequence) { replies_lost_through_ = sequence; }
   WaitingPeers& waiting_peers() { return waiting_peers_; }
+  const WaitingPeers& waiting_peers() const { return waiting_peers_; }
   const LogGap& gap() const { return gap_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }

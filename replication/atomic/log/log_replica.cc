@@ -410,10 +410,14 @@ core::GroupLogs::Pending LogReplica::pending(uint16_t partition, const KeyRef* k
                              : UINT64_MAX;
   const auto writes = [&](std::span<const KeyEffect> effects) {
     const auto is_in_partition = [&](const KeyEffect& effect) {
-      return context_.core.topology.with_partition(effect.key.ref()).partition == partition;
+      return !effect.is_lock() &&
+             context_.core.topology.with_partition(effect.key.ref()).partition == partition;
     };
-    return key != nullptr ? find_effect(effects, *key) != nullptr
-                          : std::ranges::any_of(effects, is_in_partition);
+    if (key == nullptr) {
+      return std::ranges::any_of(effects, is_in_partition);
+    }
+    const KeyEffect* effect = find_effect(effects, *key);
+    return effect != nullptr && !effect->is_lock();
   };
   LogIndex through = 0;
   log_.for_each_unapplied([&](const LogEntry& entry) {

@@ -372,7 +372,9 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     return parts_.requests.wake_at(*op, std::max(now.mono_us + core::kEpochRetryUs,
                                                  busy_us != 0 ? busy_us + kBusyRetryUs : 0));
   }
-  if (core_.topology.is_in_scope(from, op->scope)) {
+  // Once a quorum has reported, any newer version is concurrent. Repeating the write above it too
+  // would let two coordinators outbid each other forever.
+  if (core_.topology.is_in_scope(from, op->scope) && !write.had_quorum) {
     write.highest = std::max(write.highest, ack.highest);
   }
   if (from != core_.self && ack.status == AckStatus::kStored &&
@@ -708,8 +710,10 @@ void Writes::send_effect(Op& op, StoreStatus status, const types::StagedEffect& 
 /// Records the local replica's newest version of the key, as a peer's acknowledgement would. It may
 /// have changed since the write was stored.
 void Writes::note_own_version(Op& op, const State& state) {
-  op.write.highest =
-      std::max({op.write.highest, parts_.own.highest_logged(op), state.highest_dot()});
+  if (!op.write.had_quorum) {
+    op.write.highest =
+        std::max({op.write.highest, parts_.own.highest_logged(op), state.highest_dot()});
+  }
 }
 
 /// This node may no longer be a replica of the partition. In that case it still sends the write,

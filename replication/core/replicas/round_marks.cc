@@ -260,6 +260,10 @@ void RoundMarks::forget(uint16_t partition) {
   persist(partition);
 }
 
+bool RoundMarks::is_credible(Round round) const {
+  return stamp_unix_ms(round) <= parts_.now_ms + HybridClock::kJumpMsMax;
+}
+
 Stamp RoundMarks::stamp_floor(uint16_t partition) const {
   const RoundMark& mark = parts_.replicas.at(partition).mark;
   return std::max({parts_.topology.cluster().flush_stamp, mark.round, mark.clean,

@@ -60,9 +60,7 @@ class RoundMarks {
   void withdraw_vote(uint16_t partition);
   /// Returns false for a tombstone cleanup round whose timestamp is far in the future. Healthy
   /// replicas that accepted it would conclude that they had missed a round and erase their data.
-  bool is_credible(Round round) const {
-    return stamp_unix_ms(round) <= parts_.now_ms + HybridClock::kJumpMsMax;
-  }
+  bool is_credible(Round round) const;
   /// Resets the partition's tombstone cleanup progress, so that a future replica on this node does
   /// not inherit it.
   void forget(uint16_t partition);

@@ -35,6 +35,23 @@ DueExpiry due_expiry(const State& state, const Collection* all, uint64_t now_ms,
   return fields_are_due(expiry.next_field_expiry_ms(), expiry.has_retired_fields());
 }
 
+uint64_t next_expiry_ms(const StagedKey& key) {
+  uint64_t next_ms = UINT64_MAX;
+  const auto lower = [&next_ms](uint64_t at_ms) {
+    next_ms = at_ms > kEndedKeyMs ? std::min(next_ms, at_ms) : next_ms;
+  };
+  if (key.is_large()) {
+    std::ranges::for_each(key.collection()->expiry_markers(), lower, &Sibling::expire_at_ms);
+    lower(key.collection()->field_expiries().first_ms);
+    return next_ms;
+  }
+  for (const Sibling& one : key.head().siblings) {
+    lower(one.type == kTypeString || one.type == kTypeExpiryMarker ? one.expire_at_ms : 0);
+  }
+  lower(ExpiryTimes(key.head()).next_field_expiry_ms());
+  return next_ms;
+}
+
 Dot end_expired_key(const StagingContext& context, StagedKey* key) {
   const State& head = key->head();
   const Dot dot{std::max(context.stamp_above, head.highest_stamp()) + 1, context.actor};

@@ -15,6 +15,9 @@ enum class DueExpiry : uint8_t { kNone, kKey, kFields };
 [[nodiscard]] DueExpiry due_expiry(const State& state, const Collection* all, uint64_t now_ms,
                                    bool with_retired);
 
+/// Returns the earliest unrecorded expiry time of the key or one of its fields, or UINT64_MAX.
+[[nodiscard]] uint64_t next_expiry_ms(const StagedKey& key);
+
 /// Replaces an expired key with an empty string that has expired on every clock, and returns the
 /// dot of that write. Unlike a deletion, this still counts as an expiry for events, statistics and
 /// reaping, and does not supersede the versions that it has not seen.

@@ -250,5 +250,23 @@ TEST_F(SiteAtomic, RolledBackTransactionBringsItsSiteUpToDate) {
   EXPECT_EQ(read(5), "new");
 }
 
+TEST_F(SiteAtomic, ReadOfAReapedLocalDeletionLogsNothing) {
+  config_.tombstone_grace_ms = config_.hint_ttl_ms = 100;
+  start();
+  run(2, set("local"));
+  run(2, modify(Modification::kDelete));
+  pass_ms(1000);
+  procedure_ending_ = Procedure::Status::kRollback;  // The leader keeps the key, but logs nothing.
+  for (int round = 0; round < 50 && total(&core::ShardMetrics::reaped_keys) < 6; ++round) {
+    run(1, procedure({get()}));
+    shard(1).start_reaping(world_.now);
+  }
+  ASSERT_EQ(total(&core::ShardMetrics::reaped_keys), 6U);
+  procedure_ending_ = Procedure::Status::kCommit;
+  const uint64_t entries = total(&core::ShardMetrics::leader_entries);
+  EXPECT_EQ(shown(run(1, procedure({get()})).state), "nil");
+  EXPECT_EQ(total(&core::ShardMetrics::leader_entries), entries);
+}
+
 }  // namespace
 }  // namespace kindred::site_test

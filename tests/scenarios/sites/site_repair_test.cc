@@ -228,7 +228,7 @@ TEST_F(RepairBetweenSites, OnlyOneReplicaOfANewSiteCopiesAcrossTheWan) {
   pass_ms(100);
   count_wan_records();
   move_all_to({1, 4, 2, 5, 3, 6});
-  for (const NodeId node : nodes_of(kWest)) {
+  for (const NodeId node : {6, 5, 4}) {  // The first two must wait for the copy of the third.
     EXPECT_TRUE(run_until([&] { return shard(node).transfers().empty(); }));
     EXPECT_EQ(shown(stored(node, end_key_ - 1)), "value");
   }

@@ -895,7 +895,9 @@ SimShardDriver::SeenWritesByKey SimShardDriver::note_entry(uint16_t group, const
   }
   for (const PrepareRecord& record : entry.prepared) {
     for (const KeyEffect& effect : record.effects) {
-      note_effect(cluster_.key_index(effect.key.ref()), effect, /*is_prepared=*/true);
+      if (!effect.is_lock()) {
+        note_effect(cluster_.key_index(effect.key.ref()), effect, /*is_prepared=*/true);
+      }
     }
   }
   return all;

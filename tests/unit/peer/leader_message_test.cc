@@ -40,8 +40,11 @@ class LeaderMessageTest : public testing::Test {
     const SharedEntry entry = with_encoding(*sample_entry());
     const auto outcome = std::make_shared<Outcome>(failure(OutcomeCode::kLocksLost));
     outcome->value = Value::copied("old");
-    const auto locked = std::make_shared<StepReply>(StepReply{
-        StepReply::Status::kCommitted, true, 1, {{true, Value::copied("record"), 4, {}, {2, 3}}}});
+    const auto locked =
+        std::make_shared<StepReply>(StepReply{StepReply::Status::kCommitted,
+                                              true,
+                                              1,
+                                              {{true, Value::copied("record"), 4, {}, 5, {2, 3}}}});
     KeyVersion version{KeyHolder(record::make_key("another partition", kSamplePartitions)), {}, 1};
     version.context.raise(2, 3);
     version.context.add_dot({4, 5});
