@@ -16,6 +16,8 @@ namespace {
 /// largest change, and to find out that a silent member is down.
 constexpr uint64_t kConfirmationTimeoutUs = 30'000'000;
 constexpr uint64_t kCompareUs = 1'000'000;
+/// How long a change waits for a running function, during which other calls wait too.
+constexpr uint64_t kRunningCallsUs = 5'000'000;
 /// How soon a node asks again for a lock that is taken, or for a list of libraries that it lacked.
 constexpr uint64_t kAskAgainUs = 20'000;
 
@@ -170,14 +172,16 @@ void CatalogService::check_libraries(uint64_t timeout_us, const std::function<vo
   };
   const auto check = std::make_shared<Check>();
   const uint64_t asked_us = io::Loop::mono_us();
+  is_renewing_ = true;
   const auto take = [=, this](NodeId from, std::string_view answer, uint64_t /*now_us*/) {
     if (!has_libraries_of(from, answer)) {
       return false;
     }
-    // Half of the members include one of every majority.
+    // Half of the members include one of every majority. This node answers only while unlocked.
     check->included.insert(from);
-    if (2 * check->included.size() >= members()) {
+    if (2 * check->included.size() >= members() && check->included.contains(surveys_.self())) {
       surveys_.cancel(check->survey_id);
+      is_renewing_ = false;
       store_->lease().renew(asked_us);
       done();
     }
@@ -189,7 +193,11 @@ void CatalogService::check_libraries(uint64_t timeout_us, const std::function<vo
                                    .repeat_us = kAskAgainUs,
                                    .backs_off = true,
                                    .on_answer = take},
-                                  [this, done](const survey::Answers&, uint64_t) {
+                                  [=, this](const survey::Answers&, uint64_t) {
+                                    if (!check->included.contains(surveys_.self())) {
+                                      return check_libraries(timeout_us, done);
+                                    }
+                                    is_renewing_ = false;
                                     store_->lease().fail(io::Loop::mono_us());
                                     done();
                                   });
@@ -216,12 +224,12 @@ void CatalogService::lock_next(NodeId after) {
     return has_libraries_of(from, answer);
   };
   const auto go_on = [this, member = *next](const survey::Answers& answers, uint64_t now_us) {
-    if (!answers.empty()) {
-      changes_.front().grants[member] = answer_of(answers.begin()->second).grant;
-    } else if (now_us >= changes_.front().deadline_us) {
+    if (const uint64_t grant = answers.empty() ? 0 : answer_of(answers.begin()->second).grant) {
+      changes_.front().grants[member] = grant;
+    } else if (!answers.empty() || now_us >= changes_.front().deadline_us) {
       return end_change(make_error(
-          "TRYAGAIN another change of the libraries, or a slow member, took too long; nothing was "
-          "applied"));
+          "TRYAGAIN a running function, another change of the libraries or a slow member took too "
+          "long; nothing was applied"));
     }
     lock_next(member);
   };
@@ -313,23 +321,39 @@ void CatalogService::confirm_script_flush(Done done) {
 }
 
 /// A holder that has gone silent loses the lock. Its change then fails, if it is still running.
+bool CatalogService::is_locked() const {
+  return lock_.grant != 0 && surveys_.is_live(lock_.holder) &&
+         io::Loop::mono_us() <= lock_.granted_us + kConfirmationTimeoutUs;
+}
+
+/// No function runs for this node's clients from the grant until the unlocking, so none can use the
+/// old code after another has used the new. Calls that are waiting get a turn between two changes.
 bool CatalogService::grant_lock(NodeId to, uint64_t change) {
-  const uint64_t now_us = io::Loop::mono_us();
-  if (lock_.grant == 0 || (lock_.holder == to && lock_.change != change) ||
-      !surveys_.is_live(lock_.holder) || now_us > lock_.granted_us + kConfirmationTimeoutUs) {
-    lock_ = {to, change, io::random_number() | 1, now_us};
+  if (lock_.holder == to && lock_.change != change) {
+    lock_ = {};
   }
-  return lock_.holder == to;
+  if (!is_locked() && !is_renewing_) {
+    lock_ = {to, change, io::random_number() | 1, io::Loop::mono_us()};
+    store_->lease().revoke();
+  }
+  return is_locked() && lock_.holder == to;
 }
 
 void CatalogService::answer(NodeId from, const survey::Request& request,
                             const survey::Respond& respond) {
   using Action = CatalogRequest::Action;
   const auto asked = codec::decode<CatalogRequest>(request.body);
-  if (!asked || (asked->action == Action::kLock && !grant_lock(from, asked->change))) {
+  if (!asked || (asked->action == Action::kLock && !grant_lock(from, asked->change)) ||
+      (asked->action == Action::kList && from == surveys_.self() && is_locked())) {
     return;
   }
   CatalogAnswer answer{lock_.holder == from && lock_.change == asked->change ? lock_.grant : 0};
+  if (asked->action == Action::kLock && store_->lease().is_in_use()) {
+    if (io::Loop::mono_us() < lock_.granted_us + kRunningCallsUs) {
+      return;
+    }
+    answer.grant = 0;
+  }
   if (asked->action == Action::kConfirm) {
     if (!has_changes(asked->wanted)) {
       return compare_with(from);

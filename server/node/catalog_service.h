@@ -80,6 +80,7 @@ class CatalogService {
   void apply_locked();
   void end_change(const Result<>& result, bool has_missed_members = false);
   void answer(NodeId from, const survey::Request& request, const survey::Respond& respond);
+  bool is_locked() const;
   bool grant_lock(NodeId to, uint64_t change);
   void receive(NodeId from, const survey::Request& request);
   void merge(const catalog::CatalogUpdate& update);
@@ -96,6 +97,7 @@ class CatalogService {
   catalog::CatalogSync sync_;
   uint64_t compared_us_ = 0;
   Lock lock_;
+  bool is_renewing_ = false;
   std::deque<PendingChange> changes_;  // Only the first one is in progress.
   /// The version of each section on disk. After startup, only the background thread uses this.
   std::map<catalog::CatalogKind, uint64_t> saved_versions_;

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 
 namespace kindred::scripting {
 
@@ -29,12 +30,19 @@ class LibraryLease {
     end_us_ = asked_us + kDurationUs;
     is_renewing_ = false;
   }
+  /// Makes new uses wait for a renewal, because the libraries are about to change.
+  void revoke() { end_us_ = 0; }
   void fail(uint64_t now_us) {
     failed_us_ = now_us;
     is_renewing_ = false;
   }
 
+  /// A change of the libraries waits until the result and its copies have been destroyed.
+  [[nodiscard]] std::shared_ptr<const void> begin_use() const { return uses_; }
+  bool is_in_use() const { return uses_.use_count() > 1; }
+
  private:
+  const std::shared_ptr<const void> uses_ = std::make_shared<bool>();
   std::atomic<uint64_t> end_us_ = UINT64_MAX;
   std::atomic<uint64_t> failed_us_ = 0;
   std::atomic<bool> is_renewing_ = false;

@@ -146,6 +146,9 @@ void SessionHub::dispatch_to_task(ClientToken token, void (Task::*done)(Call&, P
 }
 
 void SessionHub::deliver_outcome(ClientToken token, Outcome& outcome) {
+  if (token >= kFirstAuditToken) [[unlikely]] {
+    return watch_audit_.on_read(token, outcome);
+  }
   dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
     session.operation_done(parts, outcome);
   });

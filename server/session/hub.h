@@ -16,6 +16,7 @@
 #include "server/session/clients/session_table.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/diagnostics/stats.h"
+#include "server/session/procedures/watch_audit.h"
 #include "server/session/procedures/worker_scripts.h"
 #include "server/session/pubsub/pubsub.h"
 #include "server/session/pubsub/sentinel.h"
@@ -137,6 +138,7 @@ class SessionHub final {
   SessionTable& sessions() { return sessions_; }
   AdmissionGate& gate() { return gate_; }
   StoreGateway& gateway() { return gateway_; }
+  WatchAudit& watch_audit() { return watch_audit_; }
   SharedCounters& counters() { return counters_; }
   SessionStats& stats() { return metrics_.stats(); }
   SessionSettings& settings() { return settings_; }
@@ -183,6 +185,7 @@ class SessionHub final {
   SessionTable sessions_{*this};
   AdmissionGate gate_{*this};
   StoreGateway gateway_;
+  WatchAudit watch_audit_{sessions_, gateway_};
   std::vector<KeyRef> prefetched_;
   PubSub pubsub_;
   Sentinel sentinel_;

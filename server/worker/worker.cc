@@ -68,6 +68,7 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
   }
   driver_->apply_cluster(initial_replica_state);
   hub_.refresh();
+  hub_.watch_audit().run();
   hub_.renew_waits();
   key_changes_.refresh();
 }

@@ -154,6 +154,27 @@ class ThreeNodes(unittest.TestCase):
             self.assertEqual(client.pipeline(transaction=False).rpush(key, "job").lpop(key).execute(), [1, None])
             self.assertEqual(waiter.read_response(), [key, "job"])
 
+    def test_nothing_overtakes_a_blocked_client_after_swapdb(self):
+        for is_pushed_first in (True, False) * self.NODES:
+            key, node, client = self.next_round()
+            waiter = self.block(node, "BLPOP", key, 0)
+            pipeline = client.pipeline(transaction=False)
+            if is_pushed_first:
+                pipeline.select(1).rpush(key, "job").select(0).swapdb(0, 1)
+            else:
+                pipeline.swapdb(0, 1).rpush(key, "job")
+            self.assertIsNone(pipeline.lpop(key).execute()[-1])
+            self.assertEqual(waiter.read_response(), [key, "job"])
+
+    def test_a_blocked_xread_gets_the_older_entries_of_a_swapped_database(self):
+        for count in (1, 2):
+            key, node, client = self.next_round()
+            client.pipeline(transaction=False).select(1).xadd(key, {"f": "v"}, "9-0").select(0).execute()
+            client.xadd(key, {"f": "v"}, "1-0")
+            waiter = self.block(node, "XREAD", "BLOCK", 0, "STREAMS", *[key, f"other:{key}"][:count], *["$"] * count)
+            client.swapdb(0, 1)
+            self.assertEqual(waiter.read_response(), [[key, [["9-0", ["f", "v"]]]]])
+
     def push_during(self, fault, client, keys):
         """Pushes numbered jobs to the keys in turn, before and during the fault. Returns the acknowledged ones."""
         pushed = set()

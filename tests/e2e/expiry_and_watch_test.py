@@ -9,7 +9,7 @@ import time
 import unittest
 
 import redis
-from harness.clients import connect, metric, race
+from harness.clients import connect, metric, race, repeat_during
 from harness.cluster import Cluster
 from harness.disk import ShimmedDisk
 from harness.network_partitions import PartitionableCluster
@@ -78,6 +78,14 @@ class AgreementTests:
         at_ms = now_ms(self.first) + 100
         self.first.pipeline().set("declared", 1, pxat=at_ms).set("undeclared", 1, pxat=at_ms).execute()
         self.assertIn(self.last.eval(RUN_THEN_READ_BOTH, 1, "declared", "undeclared"), ([1, 1], [0, 0]))
+
+    def test_a_script_agrees_with_itself_although_another_client_finds_a_key_expired(self):
+        at_ms = now_ms(self.first) + 100
+        self.first.pipeline().set("declared", 1, pxat=at_ms).set("undeclared", 1, pxat=at_ms).execute()
+        replies = []
+        repeat_during(lambda: replies.extend(self.last.eval(RUN_THEN_READ_BOTH, 1, "declared", "undeclared")),
+                      lambda: self.first.get("undeclared"))
+        self.assertIn(replies, ([1, 1], [0, 0]))
 
     def test_a_key_that_is_read_as_it_expires_gets_one_event(self):
         listener = PushClient(self.cluster.ports[-1])
@@ -165,6 +173,35 @@ class AgreementTests:
         self.assertEqual([key for key, watcher in watchers.items() if self.commits(watcher)], ["deleted"])
         self.first.swapdb(3, 4)
         self.assertFalse(self.commits(twice))
+
+    def test_watch_of_a_missing_key_outlasts_several_swaps(self):
+        fifth, sixth = (connect(self.cluster.nodes[0], db=db) for db in (5, 6))
+        sixth.set("passing", 1)
+        watchers = {key: self.watcher(key, db=5) for key in ("missing", "passing", "undone", "elsewhere")}
+        self.first.swapdb(5, 6)
+        fifth.set("undone", 1)
+        fifth.delete("undone")
+        sixth.set("elsewhere", 1)
+        sixth.delete("elsewhere")
+        self.first.swapdb(5, 6)
+        self.assertEqual([key for key, watcher in watchers.items() if self.commits(watcher)], ["missing", "elsewhere"])
+
+    def test_watch_sees_a_creation_that_a_flush_has_undone(self):
+        seventh = connect(self.cluster.nodes[0], db=7)
+        watchers = {key: self.watcher(key, db=7) for key in ("missing", "string", "deleted", "second")}
+        seventh.mset({"string": 1, "deleted": 1, "unwatched": 1})
+        seventh.delete("deleted")
+        seventh.flushdb()
+        seventh.sadd("second", 1)
+        seventh.flushdb()
+        self.assertEqual([key for key, watcher in watchers.items() if self.commits(watcher)], ["missing"])
+
+    def test_watch_of_a_missing_key_outlasts_its_migration(self):
+        watchers = {key: self.watcher(f"moving:{key}") for key in ("missing", "undone")}
+        self.first.set("moving:undone", 1)
+        self.first.delete("moving:undone")
+        self.first.execute_command("KEYSPACE", "SET", "moving:*", "TOGETHER", 1)
+        self.assertEqual([key for key, watcher in watchers.items() if self.commits(watcher)], ["missing"])
 
     def test_no_write_uses_the_old_database_after_swapdb(self):
         keys = [f"counter:{number}" for number in range(len(self.clients))]

@@ -76,6 +76,20 @@ class OnThreeNodes(unittest.TestCase):
             winners = [number for number, reply in enumerate(replies) if "already exists" not in reply]
             self.assertEqual([client.fcall(f"f{turn}", 0) for client in self.clients], winners * self.NODES, replies)
 
+    def test_no_call_uses_an_old_library_after_another_has_used_the_new_one(self):
+        self.clients[0].function_load(library("changing", "version", 0))
+        self.cluster.slow_down(self.cluster.nodes[-1:], 20)
+        self.addCleanup(self.cluster.slow_down, self.cluster.nodes[-1:], 0)
+        loader = connect(self.cluster.nodes[0])
+
+        def load():
+            for number in range(1, 6):
+                loader.function_load(library("changing", "version", number), replace=True)
+        rounds = repeat_during(load, lambda: [client.fcall("version", 0) for client in self.clients])
+        versions = list(itertools.chain(*rounds))
+        self.assertEqual(versions, sorted(versions))
+        self.assertEqual(versions[-1], 5)
+
     def test_a_node_that_was_cut_off_gives_no_old_answer(self):
         cut_off, client = self.clients[0], self.clients[-1]
         client.flushall()

@@ -61,6 +61,19 @@ class OrderTests:
         for streams in repeat_during(write, lambda: dict(self.reader.xread(dict.fromkeys(self.keys, 0)))):
             self.assertEqual(len({len(streams.get(key, ())) for key in self.keys}), 1, streams)
 
+    def test_a_blocked_xread_sees_a_transaction_in_all_streams_or_in_none(self):
+        def write():
+            for _ in range(ROUNDS):
+                transaction = self.writer.pipeline()
+                for key in self.keys:
+                    transaction.xadd(key, {"field": 1})
+                transaction.execute()
+
+        replies = repeat_during(write, lambda: dict(self.reader.xread(dict.fromkeys(self.keys, "$"), block=100)))
+        self.assertTrue(any(replies))
+        for streams in replies:
+            self.assertEqual(len({len(streams.get(key, ())) for key in self.keys}), 1, streams)
+
     def test_a_flag_is_never_seen_before_the_pushes_of_its_pipeline(self):
         items, ready = self.keys[:2]
 

@@ -230,12 +230,9 @@ void run_blocking(Call& call, const Demand& demand, uint64_t timeout_ms) {
   if (client.lifecycle().is_closed() || client.has_abandoned_wait()) {
     return call.reply().null_array();
   }
-  auto input = std::make_shared<session::ProcedureCall::Input>();
-  input->queue.queue(call.spec(), call.args());
-  input->request.commands = {
-      {&call.spec(), input->queue.args_of(0), client.database(), client.resp_version()}};
   const session::Footprint footprint = session::footprint_of(client, call.spec(), call.args());
-  call.start(std::make_unique<BlockingCall>(call, std::move(input), footprint, demand, timeout_ms));
+  call.start(std::make_unique<BlockingCall>(call, session::lone_input(call), footprint, demand,
+                                            timeout_ms));
 }
 
 bool has_waited(Call& call) {

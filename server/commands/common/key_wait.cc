@@ -72,6 +72,7 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
   if (!call.session().transaction().running() && !call.session().is_internal()) {
     hub_ = &call.hub();
     database_ = call.session().database();
+    database_id_ = hub_->gateway().layout().id_of(database_);
     token_ = call.token(0);
     deadline_ms_ = wait_deadline_ms(call, options_.timeout_ms);
     call.session().set_waiter(this);
@@ -157,7 +158,16 @@ void KeyWait::on_timer(Call& call) {
   schedule_timer(call);
 }
 
-void KeyWait::owners_changed(Call&) {
+void KeyWait::owners_changed(Call& call) {
+  const DatabaseId id = hub_->gateway().layout().id_of(database_);
+  if (!call.hub().gate().is_paused() && std::exchange(database_id_, id) != id) {
+    // After SWAPDB, even entries that are older than those seen may be new to the client.
+    woken_.resize(options_.keys);
+    std::iota(woken_.begin(), woken_.end(), 0);
+    if (!is_trying_) {
+      return try_again(call, std::exchange(woken_, {}));
+    }
+  }
   if (is_trying_) {
     tried_.resize(options_.keys);  // found_nothing() registers these.
     std::iota(tried_.begin(), tried_.end(), 0);

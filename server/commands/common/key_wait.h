@@ -23,7 +23,7 @@ void reply_wait_end(Call& call, session::Waiter& waiter, session::WaitEnd end);
 [[nodiscard]] bool is_passing_failure(OutcomeCode code);
 
 /// Blocks XREAD until one of its streams has new entries (docs/design/blocking.md). The command's
-/// AsyncTask holds its arguments and owns the KeyWait.
+/// task holds its arguments and owns the KeyWait.
 ///
 /// The command calls begin() and then reads. If that yields entries or an error, the command
 /// replies, which ends the wait. Otherwise it reports its positions with saw() and calls
@@ -76,6 +76,7 @@ class KeyWait final : public session::Waiter {
   uint64_t deadline_ms_ = 0;  // The monotonic deadline, or 0 for none.
   bool has_waited_ = false;
   uint8_t database_ = 0;
+  DatabaseId database_id_ = 0;
   bool is_trying_ = true;
   /// Whether an attempt failed with a temporary error. The next timer event then retries all keys.
   bool retries_ = false;

@@ -13,6 +13,7 @@
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/procedures/procedure_call.h"
 #include "server/session/procedures/routing.h"
+#include "server/session/procedures/watch_audit.h"
 
 namespace kindred::commands {
 namespace {
@@ -50,7 +51,7 @@ Async<> watch_keys(Call& call) {
                        .name = std::string(key.key),
                        .pin = call.hub().counters().watched_names.add(key.key)});
     reads.push_back(call.operation(OpKind::kRead, i));
-    reads.back().flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
+    reads.back().flags = session::WatchAudit::kReadFlags;
   }
   const std::vector<Outcome> outcomes = co_await execute_all(call, reads);
   if (any_failed(call, outcomes)) {
@@ -60,9 +61,7 @@ Async<> watch_keys(Call& call) {
     session::WatchedKey& key = watched[i];
     key.version_fingerprint =
         types::version_fingerprint(outcomes[i], time_of(outcomes[i], call.now_ms()));
-    key.database_id = gateway.layout().id_of(key.database);
-    key.slot = gateway.layout().client_key(key.database, key.name).slot;
-    key.swaps = gateway.swaps_of(key.database);
+    key.place = session::current_place(gateway, key);
     call.session().watches().add(std::move(key));
   }
   call.reply().ok();
@@ -251,12 +250,6 @@ std::vector<size_t> build_exec_request(session::Session& session, session::Queue
   input->request.is_transaction = true;
   input->request.needs_overlay = plan.needs_overlay;
   input->request.traces = plan.changes_tracking;
-  // The leader can check the keys on both sides of one SWAPDB, but not what lay between two.
-  if (std::ranges::any_of(session.watches().all(), [&](const session::WatchedKey& key) {
-        return session.hub().gateway().swaps_of(key.database) > key.swaps + 1;
-      })) {
-    session.watches().invalidate();
-  }
   input->request.watched = session.watches().take();
   input->request.commands.reserve(plan.commands.size());
   std::vector<size_t> positions;

@@ -24,6 +24,7 @@
 #include "server/commands/common/key_wait.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
+#include "server/commands/common/waiting_read.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/procedures/procedure_call.h"
@@ -719,6 +720,8 @@ struct ReadOptions {
   size_t first_key = 0;
   size_t keys = 0;
   std::optional<uint64_t> timeout_ms = {};  // The BLOCK timeout. A value of 0 waits forever.
+
+  KeyWait::Options wait() const { return {first_key, keys, *timeout_ms}; }
 };
 
 constexpr std::string_view kInGroupRead = " in XREADGROUP with GROUP option";
@@ -735,9 +738,8 @@ class ReadStreams {
 
   Async<> run() {
     if (options_.timeout_ms && !is_group_read()) {
-      wait_ = &AsyncTask::of(call_).begin_wait({.first_key = options_.first_key,
-                                                .keys = options_.keys,
-                                                .timeout_ms = *options_.timeout_ms});
+      wait_ = &AsyncTask::of(call_).begin_wait(options_.wait());
+      positions_.resize(is_waiting_read(call_) ? options_.keys : 0);
     }
     keys_.resize(options_.keys);
     std::iota(keys_.begin(), keys_.end(), 0);
@@ -748,6 +750,9 @@ class ReadStreams {
       }
       if (wait_ == nullptr) {
         co_return call_.reply().null_array();
+      }
+      if (!positions_.empty()) {
+        co_return reply_positions(call_, positions_);
       }
       keys_ = co_await AsyncTask::of(call_).await_keys();
     }
@@ -879,6 +884,10 @@ class ReadStreams {
     if (wait_ != nullptr) {
       wait_->saw(key, outcome.state.highest_stamp());
     }
+    if (!positions_.empty()) {
+      positions_[key] = {id_argument(key) == "+" ? "+" : types::text_of(*ids_[key]),
+                         outcome.state.highest_stamp()};
+    }
     memory_.add_value(outcome.value.size());
     memory_.add(outcome.memory_bytes);
     if (outcome.value.bytes() != kNoEntries || (is_group_read() && ids_[key])) {
@@ -919,9 +928,10 @@ class ReadStreams {
   KeyWait* wait_ = nullptr;
   // The start id for each key, or nullopt for "$" and ">".
   std::vector<std::optional<types::StreamId>> ids_;
-  std::vector<uint32_t> keys_;     // The keys of the current attempt.
-  std::vector<Value> results_;     // Each key's entries as a RESP array, or nothing.
-  session::RequestMemory memory_;  // Includes the values in `results_`.
+  std::vector<uint32_t> keys_;             // The keys of the current attempt.
+  std::vector<Value> results_;             // Each key's entries as a RESP array, or nothing.
+  session::RequestMemory memory_;          // Includes the values in `results_`.
+  std::vector<StreamPosition> positions_;  // Empty unless is_waiting_read().
   bool has_delivered_ = false;
 };
 
@@ -1002,6 +1012,11 @@ void run_xread(Call& call) {
     if (options.keys > 1) {
       return session::run_as_procedure(call);
     }
+  }
+  session::Session& client = call.session();
+  if (options.timeout_ms && !client.is_internal() && !client.transaction().running() &&
+      session::has_several_strict_keys(client, call.spec(), call.args())) {
+    return run_waiting_read(call, options.wait());
   }
   start_async(call, [options](Call& lasting) { return read_streams(lasting, options); });
 }

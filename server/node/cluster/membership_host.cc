@@ -298,7 +298,9 @@ void MembershipHost::collect_stamp(const std::vector<NodeId>& absent, StampColle
             worker.driver() != nullptr
                 ? worker.driver()->shard().highest_stamp(absent, worker.state().refresh_now())
                 : std::optional<Stamp>(0);
-        answer(highest.value_or(membership::kUnsettledStamp));
+        worker.hub().watch_audit().run();
+        answer(highest && worker.hub().watch_audit().is_idle() ? *highest
+                                                               : membership::kUnsettledStamp);
       },
       [this, then = std::move(done)](const std::vector<Stamp>& stamps) {
         then(std::ranges::max(stamps), local_time());

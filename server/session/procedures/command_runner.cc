@@ -133,6 +133,7 @@ class LeaderProcedure final : public Procedure {
 
   ProcedurePosition position() const override { return request_.position; }
   bool ignores_expiry() const override { return request_.ignores_expiry; }
+  bool is_isolated() const override { return is_isolated_; }
 
   void give_back(Outcome* outcome) override {
     ProcedureResult result;
@@ -156,10 +157,6 @@ class LeaderProcedure final : public Procedure {
     const colocation::KeyLayout& layout = hub_.gateway().layout();
     for (const WatchedKey& key : request_.watched) {
       visit(layout.client_key(key.database, key.name));
-      if (layout.id_of(key.database) != key.database_id) {
-        visit(layout.client_key(hub_.gateway().cluster()->database(key.database_id).number,
-                                key.name));
-      }
     }
     for (const ProcedureCommand& command : request_.commands) {
       command.for_each_key(layout, visit);
@@ -219,6 +216,7 @@ class LeaderProcedure final : public Procedure {
       result.commands.erase(result.commands.begin(),
                             result.commands.end() - (result.status == Ending::kAborted ? 1 : 0));
     }
+    is_isolated_ = !result.uses_whole_store;
     const bool is_final = result.status == Ending::kWatchFailed;
     const ProcedureCommand* const lone = request_.lone_command();
     outcome->is_waiting = commits && lone != nullptr && may_block(*lone->spec, lone->args) &&
@@ -243,6 +241,7 @@ class LeaderProcedure final : public Procedure {
   uint64_t decoded_layout_digest_ = 0;
   bool has_too_many_keys_ = false;  // The request is then refused before it locks any.
   bool are_keys_open_ = false;
+  bool is_isolated_ = true;
 };
 
 /// Returns whether a call has a key besides the only one that its script has declared.

@@ -10,6 +10,7 @@
 #include "replication/types/mutation.h"
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
+#include "server/session/procedures/watch_audit.h"
 #include "server/session/service/outcome_text.h"
 
 namespace kindred::session {
@@ -172,23 +173,16 @@ bool KeyAccess::declare(const KeyRef& key) {
 }
 
 bool KeyAccess::is_unchanged(const WatchedKey& watched) {
-  const colocation::KeyLayout& layout = hub_.gateway().layout();
-  const auto fingerprint_in = [&](uint8_t database) {
-    const auto full = open_full_key(layout.client_key(database, watched.name));
-    return full ? keys_->fingerprint(*full) : UINT64_MAX;
-  };
-  const bool existed = types::shows_existing_key(watched.version_fingerprint);
-  uint8_t database = watched.database;
-  if (layout.id_of(database) != watched.database_id) {
-    // As in Redis, SWAPDB changes a key that exists in either database.
-    if (existed || types::shows_existing_key(fingerprint_in(database))) {
-      return false;
-    }
-    database = hub_.gateway().cluster()->database(watched.database_id).number;
+  // An existing key keeps its fingerprint when it migrates, and a flush changes it.
+  const KeyPlace place = current_place(hub_.gateway(), watched);
+  if (types::shows_existing_key(watched.version_fingerprint)
+          ? place.database != watched.place.database
+          : place != watched.place) {
+    return false;
   }
-  // A key migration leaves behind the tombstone that would show an undone change.
-  return (existed || layout.client_key(database, watched.name).slot == watched.slot) &&
-         types::is_unchanged(watched.version_fingerprint, fingerprint_in(database));
+  const auto full =
+      open_full_key(hub_.gateway().layout().client_key(watched.database, watched.name));
+  return full && types::is_unchanged(watched.version_fingerprint, keys_->fingerprint(*full));
 }
 
 void KeyAccess::count_key(const KeyRef& key) {

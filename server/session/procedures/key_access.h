@@ -75,6 +75,8 @@ class KeyAccess {
   /// Returns true while run() waits for a computed key to be copied to its new location.
   bool awaits_migration() const { return awaited_ != nullptr && !awaited_->is_over; }
   uint64_t now_ms() const { return now_ms_; }
+  /// Returns true unless the request is a script or transaction.
+  bool is_lone_command() const { return request_.lone_command() != nullptr; }
   bool has_waited() const { return keys_ != nullptr && keys_->has_waited(); }
 
   /// Makes a key available to run(). Returns false if the key is still being locked or loaded, or

@@ -32,6 +32,10 @@ bool only_reads(const ProcedureCommand& command) {
                         : command.spec->has(commands::CommandFlag::kReadonly);
 }
 
+bool calls_function(const ProcedureCommand& command) {
+  return command.script && command.script->library != nullptr;
+}
+
 /// Builds a read that only waits until the key can be served.
 Operation probe_of(const KeyRef& key) {
   Operation read;
@@ -190,21 +194,27 @@ void ReplayTask::reply_if_published(Call& call) {
   }
 }
 
-void run_as_procedure(Call& call) {
-  Session& session = call.session();
-  ProcedureCommand command{&call.spec(), {}, session.database(), session.resp_version()};
-  if (is_script_call(call.spec())) {
-    auto script = parse_script_request(call.hub().scripts(), call.spec(), call.args());
-    if (!script) {
-      return call.error(script.error());
-    }
-    command.script = std::move(*script);
-  }
+std::shared_ptr<ProcedureCall::Input> lone_input(Call& call) {
   auto input = std::make_shared<ProcedureCall::Input>();
   input->queue.queue(call.spec(), call.args());
-  command.args = input->queue.args_of(0);
-  const bool is_exclusive = command.script && is_observed(session);
-  input->request.commands.push_back(std::move(command));
+  input->request.commands.push_back({&call.spec(), input->queue.args_of(0),
+                                     call.session().database(), call.session().resp_version()});
+  return input;
+}
+
+void run_as_procedure(Call& call) {
+  Session& session = call.session();
+  std::optional<ScriptRequest> script;
+  if (is_script_call(call.spec())) {
+    auto parsed = parse_script_request(call.hub().scripts(), call.spec(), call.args());
+    if (!parsed) {
+      return call.error(parsed.error());
+    }
+    script = std::move(*parsed);
+  }
+  const bool is_exclusive = script && is_observed(session);
+  auto input = lone_input(call);
+  input->request.commands.front().script = std::move(script);
   const Footprint footprint = footprint_of(session, call.spec(), call.args());
   call.start(std::make_unique<ProcedureCall>(session, std::move(input), footprint, is_exclusive));
 }
@@ -219,6 +229,9 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
                     input_->queue.queued_bytes() >= kLargeValueBytes) {
   if (footprint.keys != 0) {
     key_ = {footprint.home.database, std::string(footprint.home.key)};
+  }
+  if (!footprint.only_merges && std::ranges::any_of(input_->request.commands, calls_function)) {
+    library_use_ = hub_.scripts().catalog().lease().begin_use();
   }
 }
 

@@ -140,7 +140,11 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   uint64_t resend_deadline_ms_ = 0;
   uint64_t resent_ms_ = 0;
   uint64_t client_gone_ms_ = 0;
+  std::shared_ptr<const void> library_use_;  // Set if the request calls a function.
   std::unique_ptr<CommandRunner> local_;
 };
+
+/// Returns the request for a procedure that consists of the call's command.
+[[nodiscard]] std::shared_ptr<ProcedureCall::Input> lone_input(Call& call);
 
 }  // namespace kindred::session

@@ -36,19 +36,31 @@ struct KeyName {
   friend auto operator<=>(const KeyName&, const KeyName&) = default;
 };
 
+/// What must stay the same for a missing key's fingerprint to show its changes.
+struct KeyPlace {
+  DatabaseId database = 0;
+  uint16_t slot = 0;
+  Stamp flush_stamp = 0;
+
+  static void fields(auto& io, auto& self) { io(self.database, self.slot, self.flush_stamp); }
+  friend bool operator==(const KeyPlace&, const KeyPlace&) = default;
+};
+
 /// A watched key and its version fingerprint at the time of WATCH.
 struct WatchedKey {
   uint8_t database = 0;
   std::string name;
   uint64_t version_fingerprint = 0;
-  DatabaseId database_id = 0;  // This and `slot` say where the key was stored.
-  uint16_t slot = 0;
+  KeyPlace place = {};  // Where and when the fingerprint was valid.
   // The remaining fields stay at the client's node.
-  uint64_t swaps = 0;              // See StoreGateway::swaps_of().
   std::shared_ptr<void> pin = {};  // See WatchedNames.
+  ClientToken audit = 0;           // The read that WatchAudit has in flight, if any.
+  uint64_t audited_in = 0;         // The configuration epoch of its last finished read.
+  uint64_t audited_ms = 0;         // The cluster time of that read.
+  bool lacks_fingerprint = false;  // True after SWAPDB, until it has read the other database.
 
   static void fields(auto& io, auto& self) {
-    io(self.database, self.name, self.version_fingerprint, self.database_id, self.slot);
+    io(self.database, self.name, self.version_fingerprint, self.place);
   }
 };
 

@@ -144,6 +144,7 @@ class Watches {
   /// Makes the next EXEC fail. There must be a watched key.
   void invalidate() { watched_.front().version_fingerprint = types::kChangedFingerprint; }
   const std::vector<WatchedKey>& all() const { return watched_; }
+  std::span<WatchedKey> edit() { return watched_; }
   void clear() { take(); }
   /// Removes and returns all watched keys. References to the elements stay valid.
   std::vector<WatchedKey> take() {

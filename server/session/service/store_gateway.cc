@@ -33,10 +33,6 @@ void StoreGateway::refresh(const std::function<void()>& on_flush) {
                               before->databases != cluster_->databases)) {
       on_flush();
     }
-    for (unsigned id = 0; id < kDatabases; ++id) {
-      const uint8_t number = cluster_->database(static_cast<DatabaseId>(id)).number;
-      swaps_[number] += layout().id_of(number) != id ? 1 : 0;
-    }
     router_.set_cluster(cluster_);
     has_several_sites_ = std::ranges::any_of(cluster_->members, [this](const auto& member) {
       return member.datacenter != cluster_->members.front().datacenter;
@@ -88,10 +84,14 @@ void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands:
                        ? op_flag::kWantEffects
                        : 0;
   }
-  if (router_.try_bypass(noted)) {
-    service_->submit(token, noted);
+  route(token, noted, client_id);
+}
+
+void StoreGateway::route(ClientToken token, const Operation& operation, uint64_t client_id) {
+  if (router_.try_bypass(operation)) {
+    service_->submit(token, operation);
   } else {
-    router_.submit(token, noted,
+    router_.submit(token, operation,
                    service_->mono_ms() + kMigrationWaitMs + settings_.request_timeout_ms,
                    client_id);
   }
@@ -137,7 +137,7 @@ core::QuorumDefaults StoreGateway::smallest_quorums(const KeyRef& key) const {
 }
 
 void StoreGateway::operation_done(ClientToken token, Outcome&& outcome) {
-  if (token >= colocation::kFirstRouterToken) {
+  if (token >= colocation::kFirstRouterToken && token < kFirstAuditToken) {
     return router_.migrator().answered(token, std::move(outcome));
   }
   router_.note_answer(token);

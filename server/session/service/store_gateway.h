@@ -1,7 +1,6 @@
 #pragma once
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -43,8 +42,6 @@ class StoreGateway final : private colocation::RoutePorts {
   }
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
-  /// Returns how many times refresh() has seen SWAPDB give this number to another database.
-  uint64_t swaps_of(uint8_t database) const { return swaps_[database]; }
   /// Returns the number of databases that this node's clients can select.
   uint32_t database_count() const { return settings_.databases; }
   bool ready() const { return ready_; }
@@ -71,6 +68,8 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Submits a command's operation. Its key must come from KeyLayout::client_key().
   void submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
               const Operation& operation);
+  /// Submits an operation that causes no events.
+  void route(ClientToken token, const Operation& operation, uint64_t client_id = 0);
   /// Reports the use of a key from KeyLayout::client_key() to the eviction policy.
   void note_use(const KeyRef& key, KeyUse::Kind kind, uint32_t amount = 1);
   void operation_done(ClientToken token, Outcome&& outcome);
@@ -109,7 +108,6 @@ class StoreGateway final : private colocation::RoutePorts {
   NodeService* service_ = nullptr;
   std::shared_ptr<const membership::ClusterConfig> cluster_;
   uint64_t config_changes_ = 0;
-  std::array<uint64_t, kDatabases> swaps_{};
   uint64_t now_ms_ = 0;
   bool ready_ = false;
   bool has_several_sites_ = false;

@@ -50,9 +50,10 @@ struct TokenParts {
 
 /// The maximum numbers of sessions per worker, commands in flight per session, and operations in
 /// flight per command. They follow from the widths of the token's fields.
-/// The highest session index is reserved for key migration requests, which have no client.
+/// The highest session index is reserved for key migration and WatchAudit, which have no client.
 inline constexpr uint32_t kSessionsMax = (1U << TokenParts::kIndexBits) - 1;
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;
+inline constexpr ClientToken kFirstAuditToken = TokenParts{{kSessionsMax, 1U << 15}, 0, 0}.pack();
 
 }  // namespace kindred::session
