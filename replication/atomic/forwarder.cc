@@ -218,6 +218,14 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
     return;
   }
   request.message.interruptions = std::max(request.message.interruptions, reply.interruptions);
+  // Extend the deadline only after half of the timeout has passed, so that a request still fails on
+  // time if its leader loses the majority early on.
+  const auto note_progress = [&] {
+    if (now.mono_us - request.submitted_us > core_.topology.request_timeout_us() / 2) {
+      request.progress_us = now.mono_us;
+      request.deadline_us = std::max(request.deadline_us, core_.peers.deadline_after(now.mono_us));
+    }
+  };
   switch (reply.status) {
     case Status::kDone:
       if (reply.outcome->code == OutcomeCode::kNotAReplica) {
@@ -234,14 +242,7 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
       return finish(group, reply.id.sequence, Result::kUnknown, nullptr, now);
     case Status::kInProgress:
       request.is_poll_unanswered = false;
-      // Extend the deadline only after half of the timeout has passed, so that a request still
-      // fails on time if its leader loses the majority early on.
-      if (now.mono_us - request.submitted_us > core_.topology.request_timeout_us() / 2) {
-        request.progress_us = now.mono_us;
-        request.deadline_us =
-            std::max(request.deadline_us, core_.peers.deadline_after(now.mono_us));
-      }
-      return;
+      return note_progress();
     case Status::kParked:
       request.is_poll_unanswered = false;
       request.message.blocking.has_waited = true;
@@ -261,6 +262,7 @@ void Forwarder::on_reply(uint16_t group, const ExecuteReply& reply, Now now) {
       return request.abandon_attempt();
     case Status::kInterrupted:
       request.begun_in = request.message.term;
+      note_progress();  // The election must not use up the time that the next attempt needs.
       [[fallthrough]];
     case Status::kRefused:
       request.sent_by = {};

@@ -86,11 +86,11 @@ bool ReplicaEraser::erase(uint16_t partition, Erasure& erasure, const core::Visi
   if (is_stale && key.state.is_newer_than(erasure.up_to)) {
     return true;
   }
-  const StoreToken token = is_stale ? core_.stores.next_token() : 0;
+  const StoreToken token = core_.stores.next_token();
   const StoreStatus status =
       core_.store.commit(key.entry.key, key.stats(), core::KeyStats{}, std::string_view(),
                          is_stale ? core_.config.durability : Durability::kMemory, token, now);
-  if (is_stale && status == StoreStatus::kPending) {
+  if (status == StoreStatus::kPending) {
     ++erasure.pending_deletes;
     core_.stores.wait(token, [this, partition, &erasure](bool ok, Now) {
       --erasure.pending_deletes;

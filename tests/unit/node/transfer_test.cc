@@ -395,6 +395,21 @@ TEST_F(OutgoingReplicaTest, IsErasedOnceEveryOwnerHasItsData) {
   EXPECT_FALSE(node.shard().needs_tick());
 }
 
+TEST_F(OutgoingReplicaTest, IsErasedAgainIfADeleteFails) {
+  for (const NodeId owner : {2, 3, 4}) {
+    EXPECT_TRUE(compare_with(owner, held).empty());
+  }
+  node.ports.store_status = StoreStatus::kPending;
+  ASSERT_TRUE(give_page());
+  node.pass_ms(5);
+  node.shard().stored(node.ports.stores.back().token, /*ok=*/false, node.now);
+  node.ports.store_status = StoreStatus::kDone;
+  ASSERT_TRUE(give_page());
+  node.pass_ms(5);
+  EXPECT_TRUE(is_erased());
+  EXPECT_EQ(node.replica_state(), ReplicaState::kNone);
+}
+
 TEST_F(OutgoingReplicaTest, WaitsForOwnersThatAreDown) {
   node.shard().set_alive(4, false, node.now);
   EXPECT_TRUE(listings().empty());
