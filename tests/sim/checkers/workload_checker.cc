@@ -146,7 +146,12 @@ void WorkloadChecker::took(size_t workload, const Call& call, uint64_t expiry_ms
                            ", valid for " + std::to_string(left) + " ms more\n    " +
                            describe(call));
   }
-  owner = Owner{call, expiry_ms};
+  // The reply of a late GETDEL can overtake that of the SET whose lock it has removed.
+  const bool is_removed = std::ranges::any_of(histories_[workload].calls, [&](const Call& other) {
+    return other.is_known() && removes_blindly(other) &&
+           other.effects.front().returned == call.effects.front().value;
+  });
+  owner = is_removed ? std::nullopt : std::optional(Owner{call, expiry_ms});
 }
 
 void WorkloadChecker::release_started(size_t workload, uint32_t client) {
