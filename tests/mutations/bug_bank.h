@@ -34,6 +34,7 @@
   X(scan_ignores_keyspaces, "SCAN uses the default quorum and scope for all keyspaces")            \
   X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \
   X(set_repeated_forever, "a SET is repeated above each concurrent one")                           \
+  X(failed_erasure_ignored, "a former replica keeps a record whose delete has failed")             \
   X(set_not_repeated, "an acknowledgement with a higher dot is ignored")                           \
   X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
   X(leaderless_incr, "INCR and APPEND run without a leader during a network partition")            \

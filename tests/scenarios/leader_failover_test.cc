@@ -379,16 +379,24 @@ TEST_F(Failover, UnresponsiveLeaderIsReplacedWithin250Milliseconds) {
 
 TEST_F(Failover, PromiseSurvivesARestart) {
   isolate(1);
-  world_.drops = [](NodeId, NodeId, const Message& message) { return carries_entries(message); };
+  world_.drops = [](NodeId, NodeId, const Message& message) {
+    return leader_body<AppendRequest>(message) != nullptr;
+  };
   submit(2, increment());
   ASSERT_TRUE(run_until([&] { return shard(2).metrics().leader_elections == 1; }));
   world_.restart(3);
   heal();
   isolate(2);
-  const uint64_t elections = total(&core::ShardMetrics::leader_elections);
-  run(1, increment());
-  EXPECT_GT(total(&core::ShardMetrics::leader_elections), elections)
-      << "node 3 accepted an entry of the old term";
+  std::optional<AppendReply::Status> status;
+  world_.observe = [&status](NodeId from, const Message& message) {
+    if (const auto* reply = leader_body<AppendReply>(message); reply != nullptr && from == 3) {
+      status = status.value_or(reply->status);
+    }
+  };
+  submit(1, increment());
+  ASSERT_TRUE(run_until([&] { return status.has_value(); }));
+  EXPECT_EQ(status, AppendReply::Status::kSuperseded) << "node 3 accepted the old term";
+  world_.observe = nullptr;
 }
 
 TEST_F(Failover, AWriteToAllReplicasOutlastsASlowFollower) {

@@ -296,6 +296,41 @@ TEST_F(PlainRequests, SloppySetIsRepeatedOnlyOnceAlthoughOthersKeepOvertakingIt)
   EXPECT_EQ(shard(2).metrics().restamped_writes, 1U);
 }
 
+TEST_F(PlainRequests, SloppySetReplacesASiblingThatItsReplicaHasMissed) {
+  world_.cluster_config.keyspaces = {
+      {.pattern = "*", .has_registers = false, .resolver = "siblings", .sloppy = true}};
+  advance_epoch();
+  break_link(1, 3);
+  run(1, put("old"));
+  run(3, set("new"));
+  EXPECT_EQ(stored(2).siblings.size(), 1U);
+}
+
+TEST_F(PlainRequests, SloppySetWaitsForOneThatItsConnectionHasSentEarlier) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  world_.drops = [](NodeId from, NodeId, const Message&) { return from == 4; };
+  submit(4, set("first"), /*connection=*/1);
+  pass_ms(5);
+  world_.drops = nullptr;
+  const ClientToken second = submit(4, set("second"), /*connection=*/1);
+  pass_ms(5);
+  EXPECT_FALSE(is_answered(second)) << "the first one may still arrive";
+  EXPECT_EQ(await(second).code, OutcomeCode::kOk);
+  EXPECT_EQ(read(2), "second");
+}
+
+TEST_F(PlainRequests, ReadWhoseLargeReplyIsLostDoesNotSeeALaterWriteOfItsPipeline) {
+  run(1, set(std::string(10'000, 'v')));
+  world_.drops = [](NodeId from, NodeId to, const Message&) { return from == 1 && to == 4; };
+  submit(4, increment(kOther), /*connection=*/1);
+  const ClientToken reader = submit(4, get(), /*connection=*/1);
+  const ClientToken writer = submit(4, set("later"), /*connection=*/1);
+  pass_ms(10);
+  take_down(1);
+  EXPECT_NE(shown(await(reader).state), "later");
+  EXPECT_EQ(await(writer).code, OutcomeCode::kOk);
+}
+
 TEST_F(PlainRequests, PutAtTheLeaderDoesNotCoverAPendingEntry) {
   run(2, put("1", kOther));  // A leader that expects no DPUT would execute the INCR again.
   delay(carries_entries);

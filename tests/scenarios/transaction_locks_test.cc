@@ -37,6 +37,25 @@ TEST_F(TransactionLocks, AProcedureThatCouldOvertakeItsPipelineUsesNoUndeclaredG
   expect_idle_after_healing();
 }
 
+TEST_F(TransactionLocks, AProcedureRunsOnlyAfterItsPredecessorHasCommitted) {
+  procedure_position_ = {.id = 2, .predecessor = 1};
+  EXPECT_EQ(run(3, procedure({increment()})).integer, ListedProcedure::kGivenBack);
+  procedure_position_ = {.id = 1};
+  EXPECT_EQ(run(3, procedure({increment()})).integer, 1);
+  procedure_position_ = {.id = 2, .predecessor = 1};
+  EXPECT_EQ(run(3, procedure({increment()})).integer, 2);
+}
+
+TEST_F(TransactionLocks, ASloppyReadOfAKeyInDoubtDoesNotRunAfterALaterWriteOfItsPipeline) {
+  configure_quorum({.sloppy = SloppyQuorum::kYes});
+  leave_in_doubt(increment_all());
+  submit(3, increment(kNeighbour), /*connection=*/1);
+  const ClientToken reader = submit(3, get(kRemote), /*connection=*/1);
+  const ClientToken writer = submit(3, increment(kNeighbour), /*connection=*/1);
+  EXPECT_EQ(await(writer).integer, 2);
+  EXPECT_NE(await(reader).code, OutcomeCode::kOk);
+}
+
 TEST_F(TransactionLocks, LargeKeyStaysAtItsLeader) {
   for (int field = 0; field < 20; ++field) {
     run(4, set_field(std::to_string(field), std::string(2000, 'v'), kRemote));

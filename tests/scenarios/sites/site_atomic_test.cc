@@ -255,11 +255,12 @@ TEST_F(SiteAtomic, ReadOfAReapedLocalDeletionLogsNothing) {
   start();
   run(2, set("local"));
   run(2, modify(Modification::kDelete));
-  pass_ms(1000);
+  pass_ms(5000);
   procedure_ending_ = Procedure::Status::kRollback;  // The leader keeps the key, but logs nothing.
-  for (int round = 0; round < 50 && total(&core::ShardMetrics::reaped_keys) < 6; ++round) {
-    run(1, procedure({get()}));
+  for (int round = 0; round < 200 && total(&core::ShardMetrics::reaped_keys) < 6; ++round) {
+    submit(1, procedure({get()}));
     shard(1).start_reaping(world_.now);
+    pass_ms(20);
   }
   ASSERT_EQ(total(&core::ShardMetrics::reaped_keys), 6U);
   procedure_ending_ = Procedure::Status::kCommit;

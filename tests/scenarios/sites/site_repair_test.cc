@@ -178,6 +178,22 @@ TEST_F(RepairBetweenSites, ALargeValueInTransitIsNotSentAgain) {
   EXPECT_EQ(wan_records_, 1U);
 }
 
+TEST_F(RepairBetweenSites, AReplicaOfANewSiteWaitsForThePeerThatCopiesAcrossTheWan) {
+  start({.replicas = {3, 0}});
+  write_keys(1, 10);
+  delay([](NodeId, NodeId to, const Message& message) {
+    return to == 4 && std::holds_alternative<FetchRangeReply>(message);
+  });
+  move_all_to({1, 4, 2, 5, 3, 6});
+  pass_ms(3000);
+  for (uint16_t partition = 0; partition < kPartitions; ++partition) {
+    EXPECT_EQ(shard(5).replicas().at(partition).state, core::ReplicaState::kArriving);
+  }
+  heal();
+  EXPECT_TRUE(run_until([&] { return shard(5).transfers().empty(); }));
+  EXPECT_EQ(shown(stored(5, end_key_ - 1)), "value");
+}
+
 TEST_F(RepairBetweenSites, TombstonesOutlastAnOutage) {
   config_.tombstone_grace_ms = config_.hint_ttl_ms = 100;
   start();
@@ -228,7 +244,7 @@ TEST_F(RepairBetweenSites, OnlyOneReplicaOfANewSiteCopiesAcrossTheWan) {
   pass_ms(100);
   count_wan_records();
   move_all_to({1, 4, 2, 5, 3, 6});
-  for (const NodeId node : {6, 5, 4}) {  // The first two must wait for the copy of the third.
+  for (const NodeId node : nodes_of(kWest)) {
     EXPECT_TRUE(run_until([&] { return shard(node).transfers().empty(); }));
     EXPECT_EQ(shown(stored(node, end_key_ - 1)), "value");
   }
