@@ -83,8 +83,9 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   const CoordinatedOp* const previous = op.pipeline.before;
   const bool is_next_here = node == core_.self && (previous == nullptr || previous->has_loaded());
   if (is_read(op.kind)) {
+    // A strict read can still succeed at a replica that sees the majority which this node misses.
     return !op.pipeline.is_ordered || op.is_leaderless ||
-           !atomic::is_majority_up(core_, partition) ||
+           (op.is_sloppy() && !atomic::is_majority_up(core_, partition)) ||
            (is_next_here && core_.replicas.serves(partition));
   }
   if (op.kind == OpKind::kModify && op.is_local()) {
