@@ -80,7 +80,7 @@ struct LockedKey {
   /// A hash of the key's version for WATCH. It is set only if `is_copied` is false.
   uint64_t fingerprint = 0;
   CausalContext context = {};  // The key's context. It is set only if `is_copied` is false.
-  uint64_t expires_ms = 0;     // The same holds for this result of types::next_expiry_ms().
+  uint64_t expires_ms = 0;     // Its next expiry time, under the same condition.
   /// When the coordinator writes to its copy, it must use this dot's actor (writer id) and a higher
   /// timestamp.
   Dot above = {};

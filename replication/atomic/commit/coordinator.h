@@ -68,8 +68,9 @@ class RemoteKeys {
   DecisionRecord take_decision();
   /// Returns the groups whose keys the transaction has read but not written. Call prepare() first.
   const std::vector<uint16_t>& readers() const { return readers_; }
-  /// These are like StagedTransaction's methods, for the keys that were not copied.
+  /// Returns the earliest expiry time among the used keys that stayed at their own leaders.
   uint64_t next_expiry_ms() const;
+  /// Adds the versions of those keys to `versions`, with or without the transaction's writes.
   void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;
 
  private:

@@ -35,9 +35,9 @@ class StagedTransaction {
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 
-  /// Records the last write of a key that has just been locked, here or in another group.
+  /// Call it after locking a key in any group, with the timestamp of that key's last write.
   void note_locked(Stamp last_write);
-  /// Returns the time of the latest such write since set_time(), or 0 if there was none.
+  /// Returns the latest time at which a locked key was written after time(), or 0 if none was.
   uint64_t later_write_ms() const { return later_write_ms_; }
   /// Returns the earliest expiry time among the keys that were used, before their writes.
   uint64_t next_expiry_ms() const;

@@ -925,7 +925,8 @@ Executor::Batch Executor::seal(Now now) {
     if (const uint8_t needed = std::max(request.message.replicas, request.message.synced);
         needed != 0 && needed > majority_size(term_.core, term_.group()) &&
         term_.log.history().find(id) != nullptr) {
-      // For such a quorum, a reply in the log must show which entry holds the request's writes.
+      // Do not log a retry's reply again. A quorum above the majority is confirmed by the entry
+      // that holds the reply, so that must be the entry with the request's writes.
       continue;
     }
     entry.replies.push_back(

@@ -25,7 +25,8 @@ class ProcedureAttempt final : private ProcedureKeys {
     kWounded,  // The attempt must yield its locks to an older transaction, and restart immediately.
     kRetry,    // The attempt should be repeated after a short delay.
     kFailed,   // outcome() holds an error, but a later attempt may succeed.
-    /// Like kFailed, but the next attempt should start at once, and lock locked_keys() first.
+    /// The attempt saw a key alive after its expiry. The next one starts at once, and locks all of
+    /// this one's keys before it reads the clock.
     kOutdated,
   };
 

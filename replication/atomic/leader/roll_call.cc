@@ -23,7 +23,7 @@ bool add_peer(std::vector<Peer>& peers, Peer peer) {
 }  // namespace
 
 RollCall::RollCall(LogContext& context, GroupLog& log) : context_(context), log_(log) {
-  // The clients of partitions that have joined this group are known to their former logs.
+  // If partitions have moved into this group, also ask the peers that had clients blocked on them.
   for (const uint16_t source : log.config().sources) {
     if (const GroupLog* former = context.find_log(source); former != nullptr) {
       for (const NodeId node : former->waiting_peers().nodes) {

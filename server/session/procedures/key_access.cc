@@ -173,7 +173,8 @@ bool KeyAccess::declare(const KeyRef& key) {
 }
 
 bool KeyAccess::is_unchanged(const WatchedKey& watched) {
-  // An existing key keeps its fingerprint when it migrates, and a flush changes it.
+  // If the key existed, its fingerprint shows a flush and survives a migration, so only SWAPDB
+  // needs a check here.
   const KeyPlace place = current_place(hub_.gateway(), watched);
   if (types::shows_existing_key(watched.version_fingerprint)
           ? place.database != watched.place.database

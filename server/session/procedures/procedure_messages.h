@@ -36,7 +36,8 @@ struct KeyName {
   friend auto operator<=>(const KeyName&, const KeyName&) = default;
 };
 
-/// What must stay the same for a missing key's fingerprint to show its changes.
+/// Where a watched key is stored, and when its database was last flushed. If any of this changes,
+/// the tombstone that shows a creation and deletion of the key may be gone.
 struct KeyPlace {
   DatabaseId database = 0;
   uint16_t slot = 0;
