@@ -202,6 +202,8 @@
   X(roll_call_skipped, "a new leader lets commands overtake the blocked clients")                  \
   X(popped_reply_truncated, "the log drops a reply to a pop before its node has it")               \
   X(later_reads_not_recalled, "a pipelined read returns an older state than the one before it")    \
+  X(interruption_uses_timeout, "an interrupted request has no time for its next attempt")          \
+  X(reads_overlap_in_minority, "strict reads lose their order if the majority seems down")         \
   X(waiting_read_keeps_ttl, "a pipelined read misses the renewal of a TTL while it waits")         \
   X(undeclared_group_used, "a script overtakes its pipeline in a group that it has not declared")  \
   X(lock_awaits_release_forever, "a transaction hangs at the target of a stalled transfer")        \

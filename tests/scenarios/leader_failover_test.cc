@@ -168,38 +168,59 @@ TEST_F(Failover, ReadOfAnExpiredKeyFailsUntilALeaderHasRecordedTheExpiry) {
   EXPECT_EQ(read(2), "nil");
 }
 
-TEST_F(Failover, LateReplyIsNotUsedOnceAnotherAttemptMayHaveExecuted) {
+/// The requests of node 4 reach no leader until heal(), and the test answers them instead.
+class LeaderReplies : public LeaderCluster {
+ protected:
   using Status = ExecuteReply::Status;
-  ExecuteRequest sent;
-  LeaderMessage envelope;
-  world_.drops = [&](NodeId, NodeId, const Message& message) {
-    const auto* request = leader_body<ExecuteRequest>(message);
-    if (request != nullptr) {
-      sent = *request;
-      envelope = std::get<LeaderMessage>(message);
-    }
-    return request != nullptr;
-  };
-  const auto answer = [&](uint32_t attempt, Status status) {
+
+  LeaderReplies() {
+    world_.drops = [this](NodeId, NodeId, const Message& message) {
+      const auto* request = leader_body<ExecuteRequest>(message);
+      if (request != nullptr) {
+        sent_ = *request;
+        envelope_ = std::get<LeaderMessage>(message);
+      }
+      return request != nullptr;
+    };
+  }
+  void answer(uint32_t attempt, Status status) {
     ExecuteReply reply;
     reply.requester = 4;
-    reply.id = sent.id;
+    reply.id = sent_.id;
     reply.attempt = attempt;
     reply.status = status;
     reply.outcome = status == Status::kDone ? std::make_shared<Outcome>() : nullptr;
     const LeaderMessageBody body = reply;
+    LeaderMessage envelope = envelope_;
     envelope.body = &body;
     shard(4).receive(1, envelope, world_.now);
-  };
+  }
+
+  ExecuteRequest sent_;
+  LeaderMessage envelope_;
+};
+
+TEST_F(LeaderReplies, LateReplyIsNotUsedOnceAnotherAttemptMayHaveExecuted) {
   const ClientToken token = submit(4, increment());
   for (uint32_t attempt = 1; attempt <= 3; ++attempt) {
-    ASSERT_TRUE(run_until([&] { return sent.attempt == attempt; }));
+    ASSERT_TRUE(run_until([&] { return sent_.attempt == attempt; }));
     if (attempt == 2) {
       answer(1, Status::kDone);
     }
     answer(attempt, attempt < 3 ? Status::kDeposed : Status::kUnknown);
   }
   EXPECT_EQ(await(token).code, OutcomeCode::kNoQuorumWrite);
+}
+
+TEST_F(LeaderReplies, RequestThatIsInterruptedLateHasTimeForAnotherAttempt) {
+  const uint64_t timeout_ms = core::ShardConfig{}.request_timeout_ms;
+  const ClientToken token = submit(4, increment());
+  pass_ms(timeout_ms * 9 / 10);
+  answer(sent_.attempt, Status::kInterrupted);
+  pass_ms(timeout_ms * 3 / 10);
+  ASSERT_FALSE(is_answered(token));
+  heal();
+  EXPECT_EQ(await(token).integer, 1);
 }
 
 TEST_F(Failover, RequestInDoubtDoesNotFallBack) {

@@ -36,6 +36,18 @@ class PlainRequests : public LeaderCluster {
     const int64_t counted = await(incremented).integer;
     EXPECT_EQ(read(2), counted == 1 ? "10" : "11");
   }
+  /// Pipelines reads of a flag and of data, of which the first is slow until heal(). Meanwhile,
+  /// another client writes the data and then the flag.
+  void expect_ordered_reads_at(NodeId node) {
+    const ClientToken flag = submit(node, get(), /*connection=*/1);
+    const ClientToken data = submit(node, get(kOther), /*connection=*/1);
+    pass_ms(1);
+    run(3, set("data", kOther));
+    run(3, set("ready"));
+    heal();
+    EXPECT_EQ(shown(await(flag).state), "ready");
+    EXPECT_EQ(shown(await(data).state), "data");
+  }
   void pause_network() {
     delay([](const Message&) { return true; });
   }
@@ -378,20 +390,21 @@ TEST_F(PlainRequests, PipelinedReadsOverlapButKeepTheirOrder) {
   hop();
   EXPECT_TRUE(is_answered(ahead) && is_answered(behind));
 
-  // Only the first read's request is slow. Meanwhile, another client writes data and then a flag.
   delay([this](const Message& message) {
     const auto* fetch = std::get_if<Fetch>(&message);
     return fetch != nullptr && fetch->key.hash == get().key.hash;
   });
-  const ClientToken flag = submit(2, get(), /*connection=*/1);
-  const ClientToken data = submit(2, get(kOther), /*connection=*/1);
-  hop();
-  hop();
-  run(3, set("data", kOther));
-  run(3, set("ready"));
-  heal();
-  EXPECT_EQ(shown(await(flag).state), "ready");
-  EXPECT_EQ(shown(await(data).state), "data");
+  expect_ordered_reads_at(2);
+}
+
+TEST_F(PlainRequests, PipelinedReadsKeepTheirOrderAtANodeThatWronglyMissesTheMajority) {
+  shard(4).set_alive(1, /*is_alive=*/false, world_.now);
+  shard(4).set_alive(3, /*is_alive=*/false, world_.now);
+  delay([this](const Message& message) {
+    const auto* forward = std::get_if<Forward>(&message);
+    return forward != nullptr && forward->operation->key.hash == get().key.hash;
+  });
+  expect_ordered_reads_at(4);
 }
 
 TEST_F(PlainRequests, VersionedReadWaitsForThePutBeforeIt) {
