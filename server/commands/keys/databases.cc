@@ -489,8 +489,12 @@ Async<> flush_databases(Call& call) {
 
 Async<> swap_databases(Call& call) {
   constexpr std::string_view kSecond = "ERR invalid second DB index";
+  const auto is_int = [&call](size_t position) {
+    const auto number = resp::parse_int64(call.arg(position));
+    return number && std::in_range<int32_t>(*number);
+  };
   ArgumentReader args(call, 1);
-  args.require(!resp::parse_int64(call.arg(1)) || resp::parse_int64(call.arg(2)), kSecond);
+  args.require(!is_int(1) || is_int(2), kSecond);  // Redis parses both before it checks a range.
   const uint8_t one = read_database(call, args, "ERR invalid first DB index");
   const uint8_t other = read_database(call, args, kSecond);
   if (args.failed()) {
