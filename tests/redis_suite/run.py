@@ -42,7 +42,6 @@ SANITIZE = "a new user does not show sanitize-payload"
 OWN_MESSAGE = "a script's message to its own client arrives before the reply"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
-SERVED_LATER = "a blocked client is served shortly after the reply to the push"
 HUNDREDS = "~ trims in multiples of 100"
 BUFFERS = "connection buffers are managed and reported differently"
 LAZY_EXPIRY = "fails on Redis too: it needs DEBUG to keep expired fields"
@@ -60,9 +59,7 @@ EXPLAINED = {
         "Test RENAME hash": LAZY_EXPIRY,
         "Test HRANDFIELD deletes": "INFO has no expired_subkeys",
     },
-    "unit/type/list": {"Circular BRPOPLPUSH": SERVED_LATER, "Linked LMOVEs": SERVED_LATER,
-                       "BLPOP/BLMOVE should increase dirty": NO_DATASET_COUNTER,
-                       "PUSH resulting from BRPOPLPUSH affect WATCH": SERVED_LATER},
+    "unit/type/list": {"BLPOP/BLMOVE should increase dirty": NO_DATASET_COUNTER},
     "unit/type/stream": {"XTRIM with MAXLEN option basic": HUNDREDS, "XADD with LIMIT consecutive": HUNDREDS,
                          "XTRIM with LIMIT delete": HUNDREDS},
     "unit/hyperloglog": {"PFADD / PFCOUNT cache invalidation": "PFCOUNT only reads, and keeps no count in the payload"},
