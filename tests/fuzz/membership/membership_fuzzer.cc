@@ -50,7 +50,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   std::string again;
   peer::encode_membership(*message, &again);
-  require(again == bytes);
+  if (again != bytes) {
+    // A cluster configuration in the format of an earlier release is converted, but only once.
+    const auto converted = peer::decode_membership(again);
+    require(bytes.contains("KINDREDC") && converted.has_value());
+    std::string third;
+    peer::encode_membership(*converted, &third);
+    require(third == again);
+  }
   if (const auto* gossip = std::get_if<membership::Gossip>(&*message)) {
     hear(*gossip);
   }
