@@ -7,6 +7,12 @@ kindred_library(storage MODULES io report storage backup restore
   DEPENDS kindred_api kindred_protocol PkgConfig::LIBUV nlohmann_json::nlohmann_json)
 kindred_library(session MODULES access load scripting session
   DEPENDS kindred_command kindred_storage Boost::context PkgConfig::LUA)
+if(KINDRED_SANITIZE MATCHES "address")
+  # Boost enters a new fiber without telling the sanitizer, which would put the fiber's first frame on the fake stack
+  # of the thread. The fiber may outlive that thread.
+  set_source_files_properties(scripting/runtime/fiber.cc PROPERTIES
+    COMPILE_OPTIONS -fsanitize-address-use-after-return=never)
+endif()
 kindred_library(commands DEPENDS kindred_session)
 kindred_library(node MODULES config tls log metrics admin console peers worker node
   DEPENDS kindred_commands kindred_resolvers OpenSSL::SSL)
