@@ -8,6 +8,7 @@ kindred_library(storage MODULES io report storage backup restore
 kindred_library(session MODULES access load scripting session
   DEPENDS kindred_command kindred_storage Boost::context PkgConfig::LUA)
 if(KINDRED_SANITIZE MATCHES "address")
+  target_compile_options(kindred_session PRIVATE -O1)  # Otherwise scripts reach their stack and time limits too soon.
   # Boost enters a new fiber without telling the sanitizer, which would put the fiber's first frame on the fake stack
   # of the thread. The fiber may outlive that thread.
   set_source_files_properties(scripting/runtime/fiber.cc PROPERTIES
