@@ -168,7 +168,8 @@ TEST_F(Failover, ReadOfAnExpiredKeyFailsUntilALeaderHasRecordedTheExpiry) {
   EXPECT_EQ(read(2), "nil");
 }
 
-/// The requests of node 4 reach no leader until heal(), and the test answers them instead.
+/// Drops the requests that node 4 sends to the leader, so that a test can supply the leader's
+/// replies with answer(). After heal(), requests reach the real leader again.
 class LeaderReplies : public LeaderCluster {
  protected:
   using Status = ExecuteReply::Status;

@@ -68,9 +68,11 @@ class RemoteKeys {
   DecisionRecord take_decision();
   /// Returns the groups whose keys the transaction has read but not written. Call prepare() first.
   const std::vector<uint16_t>& readers() const { return readers_; }
-  /// Returns the earliest expiry time among the used keys that stayed at their own leaders.
+  /// Returns the earliest expiry time among the keys that other groups' leaders have read or
+  /// written for this transaction, without sending the keys here.
   uint64_t next_expiry_ms() const;
-  /// Adds the versions of those keys to `versions`, with or without the transaction's writes.
+  /// Appends the version of each key that another group's leader has read or written for this
+  /// transaction. With `with_writes`, a version includes the transaction's own writes.
   void add_seen_versions(bool with_writes, std::vector<KeyVersion>* versions) const;
 
  private:

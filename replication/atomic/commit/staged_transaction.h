@@ -35,9 +35,11 @@ class StagedTransaction {
   const types::MutationTime& time() const { return time_; }
   void set_time(const types::MutationTime& time) { time_ = time; }
 
-  /// Call it after locking a key in any group, with the timestamp of that key's last write.
+  /// Records when a key that the transaction has just locked was last written. Call it for every
+  /// locked key, including those of other log groups.
   void note_locked(Stamp last_write);
-  /// Returns the latest time at which a locked key was written after time(), or 0 if none was.
+  /// The transaction checks TTLs against one fixed time, time(). If a key was written after that
+  /// time but before it was locked, returns the time of the latest such write, and otherwise 0.
   uint64_t later_write_ms() const { return later_write_ms_; }
   /// Returns the earliest expiry time among the keys that were used, before their writes.
   uint64_t next_expiry_ms() const;

@@ -23,7 +23,8 @@ bool add_peer(std::vector<Peer>& peers, Peer peer) {
 }  // namespace
 
 RollCall::RollCall(LogContext& context, GroupLog& log) : context_(context), log_(log) {
-  // If partitions have moved into this group, also ask the peers that had clients blocked on them.
+  // A new leader asks nodes for their blocked clients. If this group has taken over partitions,
+  // that includes the nodes whose clients were blocked in the partitions' former groups.
   for (const uint16_t source : log.config().sources) {
     if (const GroupLog* former = context.find_log(source); former != nullptr) {
       for (const NodeId node : former->waiting_peers().nodes) {
